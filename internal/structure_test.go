@@ -123,6 +123,14 @@ acl, kerr, record, rpc < mirror/source;
 mirror/api < mirror/cutover;
 mirror/cutover, mirror/ledger, mirror/source, replica, security < mirror < node;
 
+# backups
+env < backup/task;
+acl, uuid, backup/task < backup/archive;
+backup/archive, record < backup/cut;
+backup/cut, mirror/source < backup;
+backup/archive, mirror/source < backup/upkeep;
+backup/archive, mirror/api, mirror/source < backup/restore;
+
 # one process
 image < telemetry < server;
 telemetry < telemetry/otlp < node;
@@ -145,6 +153,7 @@ server, format < node;
 # who makes processes
 node, env/sim < sim;
 node < inspect < monitor;
+backup < monitor;
 inspect, explain < console;
 monitor, console, env/process < cluster < /ottlatest;
 
@@ -159,6 +168,7 @@ cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin, cli/progress, env/real, mirror/cutover, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
+cli/admin, cli/progress, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, registration < cli/partition;

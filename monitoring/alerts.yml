@@ -346,3 +346,29 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps logs that it no longer serves."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlastraylog
+
+      # A backup that has stopped serves no metrics, so this rule remembers its last ones for a week.
+      - alert: OttlaBackupOld
+        expr: |
+          time() - max by (job) (max_over_time(ottla_backup_restorable_timestamp_seconds[7d]))
+            > 900 + 2 * max by (job) (last_over_time(ottla_backup_interval_seconds[7d]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of {{ $labels.job }} cannot restore every topic to a time in the last 15 minutes."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabackupold
+
+      - alert: OttlaBackupGap
+        expr: time() - ottla_backup_missed_timestamp_seconds < 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has deleted records before its backup had them."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabackupgap
+
+      - alert: OttlaBackupLacksGroups
+        expr: ottla_backup_stale_groups > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.job }} cannot read the offsets of some groups."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabackuplacksgroups

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/access"
+	"github.com/ottla-io/ottla/internal/cli/backup"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/compare"
 	"github.com/ottla-io/ottla/internal/cli/configs"
@@ -49,6 +50,7 @@ var commands = []struct {
 	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions},       // partition/reassign.go
 	{"rebalance", "", groupCluster, rebalance.New},                                                            // rebalance/command.go
 	{"mirror", "", groupCluster, mirror.New},                                                                  // mirror/command.go
+	{"backup", "", groupCluster, backup.New},                                                                  // backup/command.go
 	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                        // partition/log_dirs.go
 	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                      // partition/delete_records.go
 	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                       // group/groups.go

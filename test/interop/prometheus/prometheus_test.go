@@ -146,7 +146,8 @@ func TestPrometheus(t *testing.T) {
 func checkAlertNames(t *testing.T, c *cluster.Cluster) {
 	served := slices.Concat(monitor.Families(c.Nodes[0].Inspector()), monitor.Families(c.Nodes[3].Inspector()))
 	for _, name := range regexp.MustCompile(`\b(kafka|ottla)_\w+`).FindAllString(read(t, monitoring+"alerts.yml"), -1) {
-		if !slices.ContainsFunc(served, func(f monitor.Family) bool { return f.Name == name }) {
+		isBackups := strings.HasPrefix(name, "ottla_backup_") // the tests of that command check them
+		if !isBackups && !slices.ContainsFunc(served, func(f monitor.Family) bool { return f.Name == name }) {
 			t.Errorf("an alert uses %s, which no node serves", name)
 		}
 	}

@@ -11,6 +11,18 @@ tests:
       - {expr: *unclean, eval_time: 31m, exp_samples: &one [{labels: "{}", value: 1}]}
       - {expr: *unclean, eval_time: 50m, exp_samples: []}
 
+  - name: a backup that stops after ten minutes, and has found a gap
+    interval: 1m
+    input_series:
+      - {series: 'ottla_backup_restorable_timestamp_seconds{job="j",instance="a"}', values: 0+60x10 stale}
+      - {series: 'ottla_backup_interval_seconds{job="j",instance="a"}', values: 10x10 stale}
+      - {series: 'ottla_backup_missed_timestamp_seconds{job="j",instance="a"}', values: -3600x4 300x5 stale}
+    promql_expr_test:
+      - {expr: &gap 'count(ALERTS{alertname="OttlaBackupGap"})', eval_time: 4m, exp_samples: []}
+      - {expr: *gap, eval_time: 6m, exp_samples: *one}
+      - {expr: &old 'count(ALERTS{alertname="OttlaBackupOld",alertstate="firing"})', eval_time: 25m, exp_samples: []}
+      - {expr: *old, eval_time: 40m, exp_samples: *one}
+
   - name: an unclean election under a new instance label
     interval: 1m
     input_series:

@@ -1,0 +1,361 @@
+package restore
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	// holdTime is how long a restore, with its interruptions, is safe from expiry.
+	holdTime = 7 * 24 * time.Hour
+	// connections is the number of fetches that each broker has in flight.
+	connections              = 4
+	firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
+)
+
+// Options describe a restore.
+type Options struct {
+	Store     env.ObjectStore
+	Dialer    rpc.Dialer
+	Bootstrap []string
+
+	// AtMs is 0 for the newest checkpoint. AtText is what the operator wrote, by which a second run finds the first.
+	AtMs   int64
+	AtText string
+	Topics *regexp.Regexp
+	Groups *regexp.Regexp
+	Rename map[string]string
+	// IsWholeCluster also restores the group settings and the ACLs that name no restored topic.
+	IsWholeCluster          bool
+	ACLs, Quotas            bool
+	AcceptLag, AcceptDamage bool
+	DryRun                  bool
+
+	Listen    string
+	Advertise config.HostPort // port 0 stands for the one that is bound
+	TLS       *TLS            // nil only in the simulator
+	Throttle  int64           // bytes per second and broker
+	// Patience is how long the restore waits without progress.
+	Patience time.Duration
+
+	// The callbacks run on the task's queue.
+	OnPlan     func(*Plan)
+	OnProgress func(offsets, total int64, waiting []string)
+	OnNote     func(string)
+}
+
+// TLS is the identity of the restore's port.
+type TLS struct {
+	Server       *tls.Config
+	AuthorityPEM string
+}
+
+type run struct {
+	*Options
+	task        *task.Task
+	archive     *archive.Archive
+	destination *destination
+	plan        *Plan
+	server      *server
+	mirror      string
+}
+
+// Run restores a checkpoint, or continues the restore that has the same time, topics and names. Without an
+// error, the topics are writable and have all of the plan, apart from its Losses.
+func Run(t *task.Task, o Options) (*Plan, error) {
+	r := &run{Options: &o, task: t, archive: &archive.Archive{Task: t, Store: o.Store}, destination: &destination{task: t, dialer: o.Dialer, addresses: o.Bootstrap}}
+	defer r.destination.disconnect()
+	err := r.prepare()
+	if err != nil {
+		return nil, err
+	}
+	if r.server, err = listen(r.archive, r.plan, r.Options); err != nil {
+		return nil, err
+	}
+	defer r.server.close()
+	if err := r.define(true /* dryRun */); err != nil {
+		return nil, err
+	}
+	if o.OnPlan(r.plan); o.DryRun {
+		return r.plan, nil
+	}
+	if err := r.hold(); err != nil {
+		return nil, err
+	}
+	// ACLs come first, so that no record is readable without its DENYs.
+	for _, step := range []func() error{r.restoreACLs, r.restoreQuotas} {
+		if err := step(); err != nil {
+			if !r.plan.IsResumed {
+				r.release()
+			}
+			return nil, err
+		}
+	}
+	if err := r.define(false /* dryRun */); err != nil {
+		return nil, err
+	}
+	for _, step := range []func() error{r.copy, r.restoreDeleteRetention, r.deleteMirror} {
+		if err := step(); err != nil {
+			return nil, fmt.Errorf("%w\nThe restore is unfinished. Run the same command to continue it. To give it up, delete its topics and run "+
+				"ottla mirror delete --mirror %s", err, r.mirror)
+		}
+	}
+	r.release()
+	return r.plan, nil
+}
+
+// prepare makes the plan, and changes nothing.
+func (r *run) prepare() error {
+	if _, err := r.archive.Range(); err != nil {
+		return err
+	}
+	existing, err := r.destination.topics()
+	if err != nil {
+		return err
+	}
+	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{})
+	if err != nil {
+		return err
+	}
+	c, err := r.unfinished(mirrors)
+	isResumed := c != nil
+	if err == nil && !isResumed {
+		c, err = r.choose(r.archive)
+	}
+	if err != nil {
+		return err
+	}
+	if r.plan, err = r.Options.plan(r.archive, c); err != nil {
+		if expired := r.checkHorizon(c.Number); expired != nil && !isResumed {
+			return expired
+		}
+		return err
+	}
+	r.plan.IsResumed, r.mirror = isResumed, r.mirrorPrefix()+strconv.FormatInt(c.Number, 10)
+	return r.checkNames(existing, mirrors)
+}
+
+// unfinished returns the checkpoint of an earlier run with the same options, or nil.
+func (r *run) unfinished(mirrors []api.Mirror) (*archive.Checkpoint, error) {
+	for _, m := range mirrors {
+		text, isOurs := strings.CutPrefix(m.Name, r.mirrorPrefix())
+		number, err := strconv.ParseInt(text, 10, 64)
+		if !isOurs || err != nil {
+			continue
+		}
+		c, err := r.archive.Load(number)
+		if err == nil && clusterID(c.Header) != m.ClusterID {
+			err = errors.New("it reads another backup")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot continue the unfinished restore %s: %w; check --store, or delete its topics and run ottla mirror delete --mirror %s", m.Name, err, m.Name)
+		}
+		return c, nil
+	}
+	return nil, nil
+}
+
+func (r *run) checkNames(existing map[string]bool, mirrors []api.Mirror) error {
+	owners := map[string]string{}
+	for _, m := range mirrors {
+		for _, t := range m.Topics {
+			owners[t.Name] = m.Name
+		}
+	}
+	for _, t := range r.plan.Topics {
+		switch owner := owners[t.Name]; {
+		case !existing[t.Name] || owner == r.mirror:
+		case strings.HasPrefix(owner, "restore-"):
+			return fmt.Errorf("topic %s belongs to the unfinished restore %s; repeat its --at, --topics and --rename to continue it, "+
+				"or delete its topics and run ottla mirror delete --mirror %s", t.Name, owner, owner)
+		default:
+			return fmt.Errorf("topic %s exists in the cluster, and a restore overwrites nothing; use --rename %s=%s-restored, or leave it out of --topics. "+
+				"If a client has created it automatically, stop that client and delete the topic", t.Name, t.StoredName, t.StoredName)
+		}
+	}
+	return nil
+}
+
+func (r *run) checkHorizon(number int64) error {
+	horizon, err := r.archive.Highest(archive.HorizonPrefix)
+	if err == nil && number < horizon {
+		err = errors.New("the checkpoint has just expired; ottla backup list shows the times that remain")
+	}
+	return err
+}
+
+// owner names the holds of this restore, in all its runs.
+func (r *run) owner() string {
+	sum := sha256.Sum256([]byte(r.destination.clusterID + r.mirror))
+	return archive.Owner(binary.BigEndian.Uint64(sum[:]))
+}
+
+// hold keeps the checkpoint from expiring. An expiry stores its horizon and then reads the holds, and a
+// restore does the reverse, so one of them sees the other.
+func (r *run) hold() error {
+	h := archive.Hold{Number: r.plan.Number, UntilMs: r.task.NowMs() + holdTime.Milliseconds(), Owner: r.owner()}
+	if err := r.archive.Mark(h.Key()); err != nil {
+		r.OnNote(fmt.Sprintf("Cannot keep the checkpoint from expiring, so run no ottla backup expire until the restore has ended: %v.", err))
+	}
+	if r.plan.IsResumed {
+		return nil
+	}
+	err := r.checkHorizon(r.plan.Number)
+	if err != nil {
+		r.release()
+	}
+	return err
+}
+
+// release removes the holds if it may. They end by themselves otherwise.
+func (r *run) release() {
+	holds, _ := r.archive.Holds()
+	for _, h := range holds {
+		if h.Owner == r.owner() {
+			_ = task.Do(r.task, func(done func(error)) { r.archive.Delete(h.Key(), done) })
+		}
+	}
+}
+
+// define creates the mirror, or gives that of an earlier run this one's address and login.
+func (r *run) define(dryRun bool) error {
+	client := map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+		"sasl.jaas.config": fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required username="%s" password="%s";`, user, r.server.password),
+	}
+	if r.TLS != nil {
+		client["security.protocol"], client["ssl.truststore.type"], client["ssl.truststore.certificates"] = "SASL_SSL", "PEM", r.TLS.AuthorityPEM
+	}
+	op, spec := protocol.MirrorAlter, api.Spec{
+		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, Groups: new(".*"),
+		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun,
+	}
+	if !r.plan.IsResumed {
+		op, spec.Topics = protocol.MirrorCreate, new(".*")
+	}
+	_, err := askMirror[api.Plan](r.destination, op, spec)
+	if err != nil && strings.Contains(err.Error(), r.server.address.String()) {
+		return fmt.Errorf("the brokers cannot reach this process at %s; check --listen and --advertise: %w", r.server.address, err)
+	} else if err != nil {
+		return fmt.Errorf("the cluster refuses the mirror that would copy the checkpoint: %w", err)
+	}
+	return nil
+}
+
+// copy waits until the mirror has every record, and promotes it.
+func (r *run) copy() error {
+	var total, most int64
+	for _, t := range r.plan.Topics {
+		total += t.Offsets
+	}
+	progressed := r.task.Env.Monotonic()
+	for pause := firstPause; ; pause = min(pause+firstPause, longestPause) {
+		s, err := r.status()
+		if r.server.reader.failure != nil {
+			return r.server.reader.failure
+		}
+		if err == nil && s.isCopied {
+			var isDone bool
+			if isDone, s.waiting, err = r.promote(s.hasOpenTransaction); isDone {
+				return nil
+			}
+		}
+		if err != nil {
+			s.waiting = []string{err.Error()}
+		}
+		if now := r.task.Env.Monotonic(); s.offsets > most {
+			most, progressed = s.offsets, now
+		} else if now-progressed > r.Patience {
+			return fmt.Errorf("no progress for %v; the restore waits for:\n  %s", r.Patience, strings.Join(s.waiting[:min(len(s.waiting), 20)], "\n  "))
+		}
+		r.OnProgress(most, total, s.waiting)
+		r.task.Sleep(pause)
+	}
+}
+
+type status struct {
+	offsets            int64 // committed in the destination
+	isCopied           bool
+	hasOpenTransaction bool
+	waiting            []string
+}
+
+func (r *run) status() (s status, _ error) {
+	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{Mirror: r.mirror})
+	if err != nil || len(mirrors) == 0 {
+		return s, errors.Join(err, errors.New("the cluster does not describe the mirror"))
+	}
+	described := map[string]api.Topic{}
+	for _, t := range mirrors[0].Topics {
+		described[t.Name] = t
+	}
+	s.waiting, s.isCopied = slices.Clone(mirrors[0].Problems), true
+	for _, t := range r.plan.Topics {
+		at := described[t.Name]
+		if at.IsPromoted {
+			s.offsets += t.Offsets
+			continue
+		}
+		if len(at.Partitions) != len(t.partitions) {
+			s.waiting, s.isCopied = append(s.waiting, "the creation of topic "+t.Name), false
+			continue
+		}
+		for i, p := range at.Partitions {
+			stored := t.partitions[i]
+			s.offsets, s.hasOpenTransaction = s.offsets+max(p.HighWatermark-stored.Start, 0), s.hasOpenTransaction || len(p.Open) > 0
+			if p.HighWatermark < stored.end() || p.Start < stored.Start {
+				s.isCopied = false
+				s.waiting = append(s.waiting, strings.TrimSuffix(fmt.Sprintf("%s, which is %s at offset %d of %d: %s", p.Name(), p.State, p.HighWatermark, stored.end(), p.Cause), ": "))
+			}
+		}
+	}
+	return s, nil
+}
+
+// promote makes one attempt. A transaction can only be open if its marker was in a lost object; a failover
+// then aborts it, after the attempt has copied the group offsets.
+func (r *run) promote(hasOpenTransaction bool) (isDone bool, waiting []string, _ error) {
+	p, err := askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror})
+	if err == nil && !p.Done && hasOpenTransaction && r.AcceptDamage {
+		r.OnNote("A transaction has lost its marker, and is aborted.")
+		p, err = askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror, Force: true})
+	}
+	return err == nil && p.Done, p.Waiting, err
+}
+
+func (r *run) deleteMirror() error {
+	return r.persist(func() error {
+		_, err := askMirror[api.Empty](r.destination, protocol.MirrorDelete, api.Name{Mirror: r.mirror})
+		if errors.Is(err, kerr.ResourceNotFound) { // the response to an earlier attempt was lost
+			return nil
+		}
+		return err
+	})
+}
+
+// persist repeats a step through a change of controller or broker.
+func (r *run) persist(step func() error) error {
+	for deadline := r.task.Env.Monotonic() + r.Patience; ; r.task.Sleep(longestPause) {
+		err := step()
+		if err == nil || isDenial(err) || r.task.Env.Monotonic() > deadline {
+			return err
+		}
+	}
+}

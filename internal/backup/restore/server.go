@@ -1,0 +1,178 @@
+package restore
+
+import (
+	"crypto/subtle"
+	"crypto/tls"
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+)
+
+const (
+	user = "restore"
+	// A connection may send small requests until it has logged in.
+	maxLoginBytes, maxRequestBytes = 4 << 10, 16 << 20
+)
+
+// served lists the APIs of the server, with the versions that a mirror uses.
+var served = []protocol.ApiVersionsResponseApiVersion{
+	{ApiKey: protocol.KeyApiVersions, MinVersion: 0, MaxVersion: 4},
+	{ApiKey: protocol.KeySaslHandshake, MinVersion: 1, MaxVersion: 1},
+	{ApiKey: protocol.KeySaslAuthenticate, MinVersion: 0, MaxVersion: 2},
+	{ApiKey: protocol.KeyMetadata, MinVersion: 12, MaxVersion: 12},
+	{ApiKey: protocol.KeyDescribeConfigs, MinVersion: 4, MaxVersion: 4},
+	{ApiKey: protocol.KeyListConfigResources, MinVersion: 1, MaxVersion: 1},
+	{ApiKey: protocol.KeyListOffsets, MinVersion: 6, MaxVersion: 6},
+	{ApiKey: protocol.KeyFetch, MinVersion: 12, MaxVersion: 13},
+	{ApiKey: protocol.KeyListGroups, MinVersion: 4, MaxVersion: 5},
+	{ApiKey: protocol.KeyOffsetFetch, MinVersion: 8, MaxVersion: 8},
+	{ApiKey: protocol.KeyDescribeShareGroupOffsets, MinVersion: 0, MaxVersion: 1},
+}
+
+// server is a plan as a cluster of one broker, which never changes. It runs on the task's queue.
+type server struct {
+	*Plan
+	task     *task.Task
+	address  config.HostPort
+	password string
+	listener env.Listener
+	conns    []env.Conn
+	reader   *reader
+}
+
+// listen opens the port. Only a client that knows the password of this process gets a response with data.
+func listen(a *archive.Archive, p *Plan, o *Options) (_ *server, err error) {
+	var secret [24]byte
+	a.Task.Env.Rand().Read(secret[:])
+	s := &server{Plan: p, task: a.Task, password: fmt.Sprintf("%x", secret), reader: &reader{archive: a, plan: p, acceptsDamage: o.AcceptDamage}}
+	var certificate *tls.Config
+	if o.TLS != nil {
+		certificate = o.TLS.Server
+	}
+	s.listener, err = a.Task.Env.Net().Listen(o.Listen, env.ListenOptions{MaxMessage: maxLoginBytes, TLS: certificate}, func(c env.Conn) env.Handler {
+		s.task.Post(func() { s.conns = append(s.conns, c) })
+		return &connection{server: s}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("cannot listen on %s; choose another address with --listen: %w", o.Listen, err)
+	}
+	if s.address = o.Advertise; s.address.Port == 0 {
+		bound, err := config.ParseHostPort(s.listener.Addr())
+		s.address.Port = bound.Port
+		return s, err
+	}
+	return s, nil
+}
+
+func (s *server) close() {
+	_ = s.listener.Close() // nothing depends on it
+	for _, c := range s.conns {
+		c.Close()
+	}
+}
+
+// connection handles one request at a time.
+type connection struct {
+	*server
+	isLoggedIn bool
+}
+
+func (*connection) Opened(env.Conn) {}
+
+func (c *connection) Closed(conn env.Conn, _ error) {
+	c.task.Post(func() { c.conns = slices.DeleteFunc(c.conns, func(other env.Conn) bool { return other == conn }) })
+}
+
+func (c *connection) Message(conn env.Conn, b *env.Buffer) {
+	conn.Pause()
+	c.task.Post(func() {
+		defer b.Release()
+		header, req := decode(b.B)
+		if req == nil {
+			conn.Close()
+			return
+		}
+		c.handle(conn, req, func(resp protocol.Response, size int) {
+			key, version := header.RequestApiKey, header.RequestApiVersion
+			buffer := env.NewBuffer(size + 4096)
+			out, err := (&protocol.ResponseHeader{CorrelationId: header.CorrelationId}).Encode(buffer.B[:0], protocol.ResponseHeaderVersion(key, version))
+			if err == nil {
+				out, err = resp.Encode(out, version)
+			}
+			if err != nil {
+				conn.Close()
+				return
+			}
+			conn.Send(env.Outgoing{Parts: []env.Part{{Bytes: out}}, Done: buffer.Release})
+			conn.Resume()
+		})
+	})
+}
+
+// decode returns a nil request for one that is malformed or not served.
+func decode(frame []byte) (*protocol.RequestHeader, protocol.Request) {
+	peek := wire.NewDecoder(frame)
+	key, version := peek.Int16(), peek.Int16()
+	isServed := slices.ContainsFunc(served, func(api protocol.ApiVersionsResponseApiVersion) bool {
+		return api.ApiKey == key && api.MinVersion <= version && version <= api.MaxVersion
+	})
+	if !isServed || peek.Failed() {
+		return nil, nil
+	}
+	d, header, req := wire.NewDecoder(frame), protocol.NewRequestHeader(), protocol.NewRequest(key)
+	if header.Decode(d, protocol.RequestHeaderVersion(key, version)) != nil || req.Decode(d, version) != nil {
+		return nil, nil
+	}
+	return header, req
+}
+
+// handle calls respond with the response and the size of its records, or closes the connection.
+func (c *connection) handle(conn env.Conn, req protocol.Request, respond func(resp protocol.Response, size int)) {
+	switch req := req.(type) {
+	case *protocol.ApiVersionsRequest:
+		respond(&protocol.ApiVersionsResponse{ApiKeys: served, FinalizedFeaturesEpoch: -1}, 0)
+		return
+	case *protocol.SaslHandshakeRequest:
+		resp := &protocol.SaslHandshakeResponse{Mechanisms: []string{"PLAIN"}}
+		if req.Mechanism != "PLAIN" {
+			resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
+		}
+		respond(resp, 0)
+		return
+	case *protocol.SaslAuthenticateRequest:
+		if c.isLoggedIn = subtle.ConstantTimeCompare(req.AuthBytes, []byte("\x00"+user+"\x00"+c.password)) == 1; c.isLoggedIn {
+			conn.SetMaxMessage(maxRequestBytes)
+			respond(&protocol.SaslAuthenticateResponse{AuthBytes: []byte{}}, 0)
+			return
+		}
+	}
+	if !c.isLoggedIn {
+		conn.Close()
+		return
+	}
+	switch req := req.(type) {
+	case *protocol.FetchRequest:
+		c.reader.fetch(req, respond) // fetch.go
+	case *protocol.MetadataRequest:
+		respond(c.metadata(req), 0) // describe.go
+	case *protocol.DescribeConfigsRequest:
+		respond(c.describeConfigs(req), 0)
+	case *protocol.ListConfigResourcesRequest:
+		respond(c.listGroupsWithSettings(), 0)
+	case *protocol.ListOffsetsRequest:
+		respond(c.listOffsets(req), 0)
+	case *protocol.ListGroupsRequest:
+		respond(c.listGroups(), 0)
+	case *protocol.OffsetFetchRequest:
+		respond(c.offsetFetch(req), 0)
+	case *protocol.DescribeShareGroupOffsetsRequest:
+		respond(c.startOffsets(req), 0)
+	}
+}

@@ -1,0 +1,152 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/cut"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+// A checkpoint copies for one interval, within these bounds, and is then stored with what it has.
+const shortestCopying, longestCopying = 5 * time.Second, time.Minute
+
+// round is one attempt at a checkpoint. If it fails, nothing of it remains in the writer.
+type round struct {
+	*writer
+	started         time.Duration
+	checkpoint      *archive.Checkpoint
+	metadata        *source.Metadata
+	topics          []*topic     // sorted
+	partitions      []*partition // sorted
+	cut             cut.Cut
+	uploads         uploads
+	hasTransactions bool            // some broker lists a transactional id
+	isSilent        map[string]bool // the brokers that have failed to respond, by address
+
+	bytes        int64
+	isUnfinished bool // the time for copying has run out
+}
+
+// topic is a topic of the checkpoint, whose entry the round may change.
+type topic struct {
+	*archive.Topic
+	name     string
+	previous *archive.Topic // nil for a new topic
+	err      error          // the first cause for which the checkpoint lacks some of it
+}
+
+// run reads what a consumer reads in the order that makes it consistent: an application must repeat input
+// rather than skip it, so the group offsets come before the end offsets.
+func (r *round) run() error {
+	if err := r.checkFence(); err != nil {
+		return err
+	}
+	r.checkpoint = &archive.Checkpoint{State: r.last.State.Plus(archive.State{}), Header: archive.Header{
+		Version: archive.Version, Number: r.highest + 1, Writer: r.name, IntervalMs: r.Interval.Milliseconds(),
+		FromMs: r.task.NowMs(), Stale: map[archive.Section]string{},
+	}}
+	r.cut = cut.Cut{Producers: r.checkpoint.State.Producers, NowMs: r.checkpoint.FromMs}
+	if err := r.readTopics(); err != nil { // topics.go
+		return err
+	}
+	r.readAccess()                          // access.go
+	r.readGroups()                          // groups.go
+	if err := r.readOffsets(); err != nil { // offsets.go
+		return err
+	}
+	budget := min(max(r.Interval, shortestCopying), longestCopying)
+	r.copy(r.currentCursors(), r.task.Env.Monotonic()+budget) // fetch.go
+	r.copy(r.nextCursors(), r.started+min(r.Interval, longestCopying))
+	if err := r.finishUploads(); err != nil { // upload.go
+		return err
+	}
+	r.decide()
+	previous := r.last
+	if err := r.commit(r.checkpoint); err != nil {
+		return err
+	}
+	r.logChanges(previous)
+	return nil
+}
+
+// decide completes the checkpoint's state once its records are known.
+func (r *round) decide() {
+	c := r.checkpoint
+	if c.TimeMs <= r.last.TimeMs {
+		if r.last.TimeMs-c.TimeMs > time.Second.Milliseconds() && r.isNew("clock") {
+			r.logger.Warn("The clock is behind the last checkpoint, so new checkpoints get that one's time; check this machine's clock",
+				"lastCheckpoint", archive.FormatTime(r.last.TimeMs))
+		}
+		c.TimeMs = r.last.TimeMs + 1
+	}
+	isComplete := true
+	for _, p := range r.partitions {
+		r.cut.Decide(p.Partition, p.late)
+		if err := p.finish(); err != nil {
+			p.topic.err, isComplete = cmp.Or(p.topic.err, fmt.Errorf("partition %d: %w", p.name.Index, err)), false
+		}
+	}
+	r.cut.Forget(c.State.Partitions, isComplete)
+	for _, p := range r.partitions {
+		for _, m := range p.late {
+			r.cut.Note(m) // it is below the next checkpoint's first reading
+		}
+	}
+	for _, t := range r.topics {
+		switch {
+		case t.err == nil:
+			t.FirstMs, t.Lacks, t.WholeMs = cmp.Or(t.FirstMs, c.TimeMs), "", 0
+		case t.previous != nil && t.previous.Lacks == "":
+			t.Lacks, t.WholeMs = t.err.Error(), r.last.TimeMs
+		default:
+			t.Lacks = t.err.Error()
+		}
+	}
+}
+
+// shortfall returns the first thing that the checkpoint lacks, apart from ACLs and quotas that the user may not read.
+func (r *round) shortfall() error {
+	for _, t := range r.topics {
+		if t.err != nil {
+			return fmt.Errorf("topic %s: %w", t.name, t.err)
+		}
+	}
+	for _, section := range slices.Sorted(maps.Keys(r.checkpoint.Stale)) {
+		if cause := r.checkpoint.Stale[section]; cause != errNoClusterAccess.Error() {
+			return errors.New(cause)
+		}
+	}
+	return nil
+}
+
+// logChanges logs what the checkpoint has or lacks, unlike the one before it.
+func (r *round) logChanges(previous *archive.Checkpoint) {
+	var lacking, caughtUp []*topic
+	for _, t := range r.topics {
+		if wasWhole := t.previous != nil && t.previous.Lacks == ""; t.err != nil && (wasWhole || t.previous == nil || r.status.Checkpoints == 0) {
+			lacking = append(lacking, t)
+		} else if t.err == nil && !wasWhole {
+			caughtUp = append(caughtUp, t)
+		}
+	}
+	if len(lacking) > 0 {
+		r.logger.Warn("The checkpoint lacks a part of some topics; ottla backup list names them all",
+			"checkpoint", r.checkpoint.Number, "topics", len(lacking), "first", lacking[0].name, "cause", lacking[0].err)
+	}
+	if len(caughtUp) > 0 {
+		r.logger.Info("Topics can be restored from this checkpoint on", "checkpoint", r.checkpoint.Number,
+			"checkpointTime", archive.FormatTime(r.checkpoint.TimeMs), "topics", len(caughtUp), "first", caughtUp[0].name)
+	}
+	for _, section := range slices.Sorted(maps.Keys(r.checkpoint.Stale)) {
+		if previous.Stale[section] == "" || r.status.Checkpoints == 0 {
+			r.logger.Warn("Cannot read a part of the cluster's state; the checkpoint keeps what the one before it had",
+				"checkpoint", r.checkpoint.Number, "part", section, "cause", r.checkpoint.Stale[section])
+		}
+	}
+}

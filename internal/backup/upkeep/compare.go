@@ -1,0 +1,219 @@
+package upkeep
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	fetchBytes = 4 << 20
+	// maxEmptyFetches bounds the wait for records that a broker reads from its remote tier.
+	maxEmptyFetches = 60
+)
+
+// Comparison is the result of comparing a checkpoint with a cluster.
+type Comparison struct {
+	Partitions int
+	Records    int64
+	// Problems name the first difference of each partition, and Absent the topics that the cluster does not have.
+	Problems, Absent []string
+}
+
+type comparison struct {
+	Comparison
+	*archive.Archive
+	cluster  *source.Cluster
+	metadata *source.Metadata
+	clients  map[string]*rpc.Client
+}
+
+// Compare checks that a checkpoint has every record that a cluster's topics of the same names have at its
+// offsets. The cluster may lack those that retention or compaction has removed since.
+func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics *regexp.Regexp, cluster *source.Cluster) (_ Comparison, err error) {
+	c := &comparison{Archive: a, cluster: cluster, clients: map[string]*rpc.Client{}}
+	defer func() {
+		for _, client := range c.clients {
+			client.Close()
+		}
+	}()
+	if c.metadata, err = task.Await(a.Task, func(done func(*source.Metadata, error)) { cluster.Metadata(nil, done) }); err != nil {
+		return c.Comparison, fmt.Errorf("cannot read the cluster's metadata; check --bootstrap-server and --command-config: %w", err)
+	}
+	var names []source.Partition
+	var spans []*archive.Span
+	for _, name := range checkpoint.State.Topics.Keys() {
+		t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]
+		switch {
+		case !topics.MatchString(name):
+		case at == nil:
+			c.Absent = append(c.Absent, name)
+		case len(at.Leaders) < int(t.Partitions):
+			c.Problems = append(c.Problems, fmt.Sprintf("Topic %s has %d partitions in the checkpoint, and %d in the cluster.", name, t.Partitions, len(at.Leaders)))
+		default:
+			for i := range t.Partitions {
+				names, spans = append(names, source.Partition{Topic: name, Index: i}), append(spans, checkpoint.State.Partition(t, i).Span())
+			}
+		}
+	}
+	starts, err := task.Await(a.Task, func(done func(map[source.Partition]int64, error)) {
+		cluster.Offsets(c.metadata, names, source.Earliest, done)
+	})
+	if err == nil {
+		_, err = a.Locate(checkpoint.Number, spans)
+	}
+	for i := 0; err == nil && i < len(names); i++ {
+		c.Partitions++
+		var difference string
+		isCompacted := checkpoint.State.Topics[names[i].Topic].IsCompacted()
+		if difference, err = c.comparePartition(names[i], spans[i], max(starts[names[i]], spans[i].From), isCompacted); difference != "" {
+			c.Problems = append(c.Problems, fmt.Sprintf("%s: %s.", names[i], difference))
+		}
+	}
+	return c.Comparison, err
+}
+
+// stream yields the records of one side within a range of offsets. It leaves out transaction markers, which a
+// restore may have changed.
+type stream struct {
+	offset, end int64                              // of the last read, and of the range
+	position    int64                              // of the next read
+	read        func(offset int64) ([]byte, error) // returns nothing at the end of the log
+	batches     []byte
+	iter        *record.Iter
+	dec         record.Decompressor
+	record      record.Record
+	err         error
+}
+
+func (s *stream) next() bool {
+	for s.err == nil {
+		if s.iter != nil && s.iter.Next(&s.record) {
+			if s.record.Offset < s.offset {
+				continue
+			}
+			return s.record.Offset < s.end
+		}
+		if s.iter != nil && s.iter.Err() != nil {
+			s.err = s.iter.Err()
+			break
+		}
+		s.iter = nil
+		b, rest, err := record.NextStored(s.batches)
+		if err != nil {
+			return false
+		}
+		if s.batches = rest; !b.IsControl() {
+			s.iter = new(b.Iter(&s.dec))
+		}
+	}
+	return false
+}
+
+// advance is next, with more batches when those at hand have run out.
+func (s *stream) advance() bool {
+	for !s.next() {
+		if s.err != nil || s.position >= s.end {
+			return false
+		}
+		s.offset = s.position
+		if s.batches, s.err = s.read(s.position); len(s.batches) == 0 {
+			return false
+		}
+		for b, rest, err := record.NextStored(s.batches); err == nil; b, rest, err = record.NextStored(rest) {
+			s.position = b.NextOffset()
+		}
+		if s.position <= s.offset {
+			s.err = fmt.Errorf("the batches at offset %d are damaged", s.offset)
+		}
+	}
+	return true
+}
+
+func (c *comparison) comparePartition(name source.Partition, span *archive.Span, from int64, isCompacted bool) (difference string, _ error) {
+	pieces := span.Pieces
+	stored := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) {
+		for pieces[0].To <= offset {
+			pieces = pieces[1:]
+		}
+		if pieces[0].IsHole() {
+			return nil, &archive.Damage{Key: archive.CheckpointPrefix, Cause: errors.New("no checkpoint lists " + pieces[0].Offsets())}
+		}
+		batches := make([]byte, pieces[0].Bytes)
+		return batches, task.Do(c.Task, func(done func(error)) { c.ReadPiece(pieces[0], batches, done) })
+	}}
+	live := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) { return c.fetch(name, offset) }}
+	defer stored.dec.Release()
+	defer live.dec.Release()
+	hasStored, hasLive := stored.advance(), live.advance()
+	for (hasStored || hasLive) && stored.err == nil && live.err == nil {
+		switch ours, theirs := &stored.record, &live.record; {
+		case !hasStored || hasLive && theirs.Offset < ours.Offset:
+			if !isCompacted { // a replica that has compacted less may lead by now
+				return fmt.Sprintf("the backup lacks the record at offset %d", theirs.Offset), nil
+			}
+			hasLive = live.advance()
+		case !hasLive || ours.Offset < theirs.Offset:
+			if !isCompacted || !hasLive && live.position < span.To {
+				return fmt.Sprintf("the cluster lacks the record at offset %d", ours.Offset), nil
+			}
+			hasStored = stored.advance()
+		case !isSame(ours, theirs):
+			return fmt.Sprintf("the records at offset %d differ", ours.Offset), nil
+		default:
+			c.Records++
+			hasStored, hasLive = stored.advance(), live.advance()
+		}
+	}
+	if archive.IsDamage(stored.err) {
+		return stored.err.Error(), nil
+	}
+	if err := errors.Join(stored.err, live.err); err != nil {
+		return "", fmt.Errorf("cannot compare %s: %w", name, err)
+	}
+	return "", nil
+}
+
+func isSame(a, b *record.Record) bool {
+	equal := func(x, y []byte) bool { return bytes.Equal(x, y) && (x == nil) == (y == nil) }
+	return a.Timestamp == b.Timestamp && equal(a.Key, b.Key) && equal(a.Value, b.Value) &&
+		slices.EqualFunc(a.Headers, b.Headers, func(x, y record.Header) bool { return bytes.Equal(x.Key, y.Key) && equal(x.Value, y.Value) })
+}
+
+// fetch returns the cluster's batches from an offset on, or none if its log ends there.
+func (c *comparison) fetch(name source.Partition, offset int64) ([]byte, error) {
+	addr := c.metadata.Leader(name).Addr
+	if c.clients[addr] == nil {
+		c.clients[addr] = c.cluster.Dial(addr)
+	}
+	req, version := c.metadata.FetchRequest([]source.Position{{Partition: name, Offset: offset}}, fetchBytes, fetchBytes, 500*time.Millisecond)
+	for range maxEmptyFetches {
+		resp, err := task.Await(c.Task, func(done func(protocol.Response, error)) {
+			c.clients[addr].Send(req, version, source.RequestTimeout, done)
+		})
+		fetched, ok := resp.(*protocol.FetchResponse)
+		if !ok {
+			return nil, err
+		}
+		switch d := source.FetchedPartitions(fetched).Of(c.metadata, name); {
+		case d == nil:
+			c.Task.Sleep(time.Duration(fetched.ThrottleTimeMs) * time.Millisecond)
+		case d.ErrorCode != kerr.None:
+			return nil, fmt.Errorf("broker %s responds with %s at offset %d; run the command again", addr, kerr.Name(d.ErrorCode), offset)
+		case len(d.Records) > 0 || d.HighWatermark <= offset:
+			return d.Records, nil
+		}
+	}
+	return nil, fmt.Errorf("broker %s returns no records at offset %d", addr, offset)
+}

@@ -1,0 +1,219 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/remotestore"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/security"
+)
+
+// New returns the command backup.
+func New(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Back up any Kafka cluster, and restore it to a point in time with the same offsets",
+		Long: `A backup reads a cluster as a consumer, and stores its records and a checkpoint in each interval. A restore
+brings the topics of one checkpoint back into an Ottla cluster.`,
+		Example: `  ottla backup run --bootstrap-server kafka-1:9092 --store s3://backups/prod
+  ottla backup list --store s3://backups/prod
+  ottla backup restore --store s3://backups/prod --topics orders --at 2h`,
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error { return command.Usage("a subcommand is missing") },
+	}
+	cmd.AddCommand(newRun(s), newList(s), newRestore(s), newVerify(s), newExpire(s))
+	return cmd
+}
+
+// session is one run of a subcommand.
+type session struct {
+	*command.Streams
+	cmd    *cobra.Command
+	env    env.Env
+	store  env.ObjectStore
+	closes []func()
+}
+
+// newSubcommand makes a subcommand that opens the store.
+func newSubcommand(s *command.Streams, use, short string, fn func(*session) error) *cobra.Command {
+	cmd := &cobra.Command{Use: use + " [flags]", Short: short, Args: cobra.NoArgs}
+	cmd.Flags().String("store", "", "the backup's `URL`: one of tiered storage, such as s3://BUCKET/PREFIX or file:///DIRECTORY")
+	cmd.Flags().String("store-config", "", "a properties `file` with the store's endpoint and login, named as after a broker's rsm.config.storage.")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		url := command.Text(cmd, "store")
+		if url == "" {
+			return command.Usage("--store is missing")
+		}
+		properties, err := admin.ReadProperties(command.Text(cmd, "store-config"))
+		if err != nil {
+			return err
+		}
+		e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: logLevel(cmd)}))})
+		store, err := remotestore.Open(e, url, properties, nil)
+		if err != nil {
+			return err
+		}
+		defer store.Close()
+		run := &session{Streams: s, cmd: cmd, env: e, store: store}
+		defer func() {
+			for _, release := range run.closes {
+				release()
+			}
+		}()
+		return fn(run)
+	}
+	return cmd
+}
+
+// logLevel keeps the connections' log lines out of the commands that report their own errors.
+func logLevel(cmd *cobra.Command) slog.Level {
+	if cmd.Name() == "run" {
+		return slog.LevelInfo
+	}
+	return slog.LevelError
+}
+
+// await runs a procedure until it ends or the command is interrupted.
+func (s *session) await(fn func(*archive.Archive) error) error {
+	result := make(chan error, 1)
+	t := task.Start(s.env, "backup", func(t *task.Task) error { return fn(&archive.Archive{Task: t, Store: s.store}) }, func(err error) { result <- err })
+	defer context.AfterFunc(s.cmd.Context(), t.Stop)()
+	return <-result
+}
+
+// cluster is how a session reaches its cluster.
+type cluster struct {
+	dialer    rpc.Dialer
+	bootstrap []string
+	clientID  string
+}
+
+func (s *session) cluster() (c cluster, err error) {
+	servers, _ := admin.Bootstrap(s.Streams, s.cmd)
+	if c.bootstrap, err = admin.ParseBootstrap(servers); err != nil {
+		return c, err
+	}
+	properties, err := admin.ReadProperties(command.Text(s.cmd, "command-config"))
+	if err != nil {
+		return c, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		layer, _, _ := strings.Cut(key, ".")
+		if !slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) && key != "client.id" && settingName.MatchString(key) {
+			fmt.Fprintf(s.Err, "Warning: %s in --command-config has no effect; a backup uses only TLS, SASL and client.id.\n", key)
+		}
+	}
+	client, err := security.OpenClient(properties, nil, s.env.Logger())
+	if err != nil {
+		return c, err
+	}
+	s.closes = append(s.closes, client.Close)
+	c.dialer, c.clientID = rpc.Dialer{Security: client, AnyRelease: true}, cmp.Or(properties["client.id"], "ottla-backup")
+	return c, nil
+}
+
+// settingName matches the keys that are safe to print. Any other may be a piece of a secret.
+var settingName = regexp.MustCompile(`^(acks|retries|[a-z]+(\.[a-z]+)+)$`)
+
+// pattern returns a flag's expression, which must match a whole name.
+func (s *session) pattern(flag string) (*regexp.Regexp, error) {
+	expression, _ := s.cmd.Flags().GetString(flag)
+	if _, err := regexp.Compile(expression); err != nil {
+		return nil, command.Usagef("--%s: %v", flag, err)
+	}
+	if flag == "topics" && strings.Contains(strings.Split(expression, "{")[0], ",") {
+		return nil, command.Usage("--topics is a regular expression, and no topic name has a comma; separate names with |")
+	}
+	return regexp.Compile("^(?s:" + expression + ")$") // a group id may have a line break
+}
+
+var days = regexp.MustCompile(`^(\d{1,4})d(.*)$`)
+
+// parseDuration is time.ParseDuration with days in front, and without a sign.
+func parseDuration(text string) (total time.Duration, _ error) {
+	if m := days.FindStringSubmatch(text); m != nil {
+		n, _ := strconv.Atoi(m[1]) // the pattern bounds it
+		total, text = time.Duration(n)*24*time.Hour, cmp.Or(m[2], "0")
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 || total+d < 0 {
+		return 0, errors.New("use a duration such as 30d, 12h or 10s")
+	}
+	return total + d, nil
+}
+
+// duration returns a flag's duration, which must be at least a minimum.
+func (s *session) duration(flag string, minimum time.Duration) (time.Duration, error) {
+	text, _ := s.cmd.Flags().GetString(flag)
+	d, err := parseDuration(text)
+	if err == nil && d < minimum {
+		err = fmt.Errorf("use at least %v", minimum)
+	}
+	if err != nil {
+		return 0, command.Usagef("--%s is %q; %v", flag, text, err)
+	}
+	return d, nil
+}
+
+// at returns the time of --at in Unix milliseconds, or 0 without it.
+func (s *session) at() (int64, error) {
+	if !s.cmd.Flags().Changed("at") {
+		return 0, nil
+	}
+	text := command.Text(s.cmd, "at")
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return max(t.UnixMilli(), 1), nil
+	}
+	if d, err := parseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		return max(time.Now().Add(-d).UnixMilli(), 1), nil
+	}
+	return 0, command.Usagef("--at is %q; use a time with its zone, such as 2026-03-01T14:30:00Z, or a duration ago, such as 90m or 2d", text)
+}
+
+func (s *session) throttle() (int64, error) {
+	throttle, _ := s.cmd.Flags().GetInt64("throttle")
+	if throttle < 0 {
+		return 0, command.Usagef("--throttle is %d; use bytes per second, or 0 for no limit", throttle)
+	}
+	return throttle, nil
+}
+
+// printf prints a line, in which names of the cluster cannot control the terminal.
+func (s *session) printf(format string, args ...any) {
+	fmt.Fprintln(s.Out, printable(fmt.Sprintf(format, args...)))
+}
+
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text)
+}
+
+func size(bytes int64) string {
+	if bytes < 1e5 {
+		return fmt.Sprintf("%d bytes", bytes)
+	}
+	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
+}

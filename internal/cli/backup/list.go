@@ -1,0 +1,195 @@
+package backup
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/restore"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+func newList(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "list --store URL", "Show the times and the topics that can be restored, deleted ones too", (*session).list)
+	f := cmd.Flags()
+	f.String("topics", ".*", "only the topics whose whole name matches this `regex`")
+	f.String("at", "", "show the backup as it was at this `time`, in RFC 3339 or as a duration ago")
+	f.Bool("checkpoints", false, "list the checkpoints instead, the newest first")
+	f.Bool("json", false, "print JSON")
+	return cmd
+}
+
+type listing struct {
+	ClusterID   string                     `json:"clusterId"`
+	From        string                     `json:"from"`
+	To          string                     `json:"to"`
+	Groups      int                        `json:"groups"`
+	Stale       map[archive.Section]string `json:"stale,omitempty"`
+	Topics      []listedTopic              `json:"topics,omitempty"`
+	Checkpoints []listedCheckpoint         `json:"checkpoints,omitempty"`
+}
+
+// listedTopic has no times if no checkpoint has all of it.
+type listedTopic struct {
+	Name       string `json:"name"`
+	ID         string `json:"id"`
+	Partitions int32  `json:"partitions"`
+	From       string `json:"from,omitempty"`
+	To         string `json:"to,omitempty"`
+	IsDeleted  bool   `json:"deleted,omitempty"`
+	Lacks      string `json:"lacks,omitempty"`
+	Missed     string `json:"missed,omitempty"`
+}
+
+type listedCheckpoint struct {
+	Number     int64    `json:"number"`
+	Time       string   `json:"time,omitempty"`
+	Incomplete []string `json:"incompleteTopics,omitempty"`
+	Damage     string   `json:"damage,omitempty"`
+}
+
+func (s *session) list() error {
+	topics, err := s.pattern("topics")
+	atMs, atErr := s.at()
+	if err = cmp.Or(err, atErr); err != nil {
+		return err
+	}
+	var l listing
+	err = s.await(func(a *archive.Archive) error {
+		numbers, err := a.Range()
+		if err != nil {
+			return err
+		}
+		newest, err := s.newest(a, numbers, atMs)
+		if err != nil {
+			return err
+		}
+		oldest, err := a.Oldest(numbers)
+		if err != nil {
+			return err
+		}
+		oldest, numbers.Last = cmp.Or(oldest, newest), newest.Number
+		l = listing{
+			ClusterID: newest.ClusterID, From: archive.FormatTime(oldest.TimeMs), To: archive.FormatTime(newest.TimeMs),
+			Groups: len(newest.State.Groups), Stale: newest.Stale,
+		}
+		if s.cmd.Flags().Changed("checkpoints") {
+			l.Checkpoints, err = listCheckpoints(a, numbers, topics.MatchString)
+			return err
+		}
+		l.Topics = slices.DeleteFunc(listTopics(newest, oldest.TimeMs), func(t listedTopic) bool { return !topics.MatchString(t.Name) })
+		return nil
+	})
+	if isJSON, _ := s.cmd.Flags().GetBool("json"); err == nil && isJSON {
+		return json.NewEncoder(s.Out).Encode(l)
+	} else if err != nil {
+		return err
+	}
+	return s.printListing(l)
+}
+
+// newest is restore.Select, but only warns of damaged checkpoints at the end.
+func (s *session) newest(a *archive.Archive, numbers archive.Range, atMs int64) (*archive.Checkpoint, error) {
+	if atMs != 0 {
+		return restore.Select(a, atMs)
+	}
+	c, skipped, err := a.Newest(numbers)
+	if len(skipped) > 0 {
+		fmt.Fprintf(s.Err, "Warning: the newest checkpoint cannot be read: %v.\n", skipped[0])
+	}
+	if c == nil && err == nil {
+		err = errors.New("no checkpoint can be read; run ottla backup verify")
+	}
+	return c, err
+}
+
+func listTopics(c *archive.Checkpoint, oldestMs int64) (all []listedTopic) {
+	add := func(t listedTopic, firstMs, lastMs int64) {
+		if lastMs >= oldestMs {
+			t.From, t.To = archive.FormatTime(max(firstMs, oldestMs)), archive.FormatTime(lastMs)
+		}
+		if t.To != "" || !t.IsDeleted {
+			all = append(all, t)
+		}
+	}
+	for name, t := range c.State.Topics {
+		listed, lastMs := listedTopic{Name: name, ID: t.ID.String(), Partitions: t.Partitions, Lacks: t.Lacks}, c.TimeMs
+		if t.Lacks != "" {
+			lastMs = t.WholeMs
+		}
+		if t.MissedMs >= oldestMs {
+			listed.Missed = t.Missed
+		}
+		add(listed, t.FirstMs, lastMs)
+	}
+	for id, t := range c.State.Deleted {
+		add(listedTopic{Name: t.Name, ID: id, Partitions: t.Partitions, IsDeleted: true}, t.FirstMs, t.LastMs)
+	}
+	slices.SortFunc(all, func(a, b listedTopic) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.From, b.From), cmp.Compare(a.ID, b.ID))
+	})
+	return all
+}
+
+func listCheckpoints(a *archive.Archive, numbers archive.Range, isWanted func(string) bool) (all []listedCheckpoint, failure error) {
+	err := a.Back(numbers.Last, archive.Width, func(number int64, c *archive.Checkpoint, err error) bool {
+		if number < numbers.First {
+			return false
+		}
+		listed := listedCheckpoint{Number: number}
+		if err == nil {
+			c, err = a.Complete(c)
+		}
+		switch {
+		case archive.IsDamage(err):
+			listed.Damage = err.Error()
+		case err != nil:
+			failure = err
+			return false
+		default:
+			listed.Time = archive.FormatTime(c.TimeMs)
+			listed.Incomplete = slices.DeleteFunc(c.State.Topics.Keys(), func(name string) bool { return c.State.Topics[name].Lacks == "" || !isWanted(name) })
+		}
+		all = append(all, listed)
+		return true
+	})
+	return all, cmp.Or(err, failure)
+}
+
+func (s *session) printListing(l listing) error {
+	s.printf("Backup of cluster %s, from %s to %s, with %d groups.", l.ClusterID, l.From, l.To, l.Groups)
+	for _, section := range slices.Sorted(maps.Keys(l.Stale)) {
+		s.printf("Its %s are outdated or absent: %s.", section, l.Stale[section])
+	}
+	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
+	if l.Checkpoints != nil {
+		fmt.Fprintln(table, "CHECKPOINT\tTIME\tINCOMPLETE")
+	} else {
+		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tNOTE")
+	}
+	for _, c := range l.Checkpoints {
+		fmt.Fprintf(table, "%d\t%s\t%s\n", c.Number, cmp.Or(c.Time, "-"), printable(cmp.Or(c.Damage, strings.Join(c.Incomplete, " "), "-")))
+	}
+	for _, t := range l.Topics {
+		var notes []string
+		if t.IsDeleted {
+			notes = append(notes, "deleted")
+		}
+		if t.Lacks != "" {
+			notes = append(notes, "incomplete: "+t.Lacks)
+		}
+		if t.Missed != "" {
+			notes = append(notes, "missed "+t.Missed)
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"), printable(cmp.Or(strings.Join(notes, "; "), "-")))
+	}
+	return table.Flush()
+}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/backup"
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/monitor"
+)
+
+func newRun(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "run --store URL", "Copy a cluster into a store, and write a checkpoint in each interval", (*session).run)
+	cmd.Long = `The command continues from the store's last checkpoint, and runs until it is stopped. It exits with 1 if its
+first checkpoint fails, or if another backup writes to the store. It never deletes or overwrites an object.`
+	admin.Flags(cmd)
+	f := cmd.Flags()
+	f.String("topics", ".*", "back up the topics whose whole name matches this `regex` (RE2); all by default")
+	f.String("groups", ".*", "back up the groups whose whole id matches this `regex`; all by default, and none for ''")
+	f.String("interval", "10s", "the `duration` between checkpoints; 10s by default")
+	f.String("full-copy-interval", "7d", "copy a compacted partition anew after this `duration`, so that its history can expire; 7d by default")
+	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
+	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
+	f.Bool("once", false, "exit at the first checkpoint that has everything")
+	return cmd
+}
+
+func (s *session) run() error {
+	o := backup.Options{Store: s.store}
+	var errs [5]error
+	o.Topics, errs[0] = s.pattern("topics")
+	o.Groups, errs[1] = s.pattern("groups")
+	o.Interval, errs[2] = s.duration("interval", 100*time.Millisecond)
+	o.FullCopyInterval, errs[3] = s.duration("full-copy-interval", time.Second)
+	o.Throttle, errs[4] = s.throttle()
+	o.Once, _ = s.cmd.Flags().GetBool("once")
+	if err := cmp.Or(errs[:]...); err != nil {
+		return err
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	o.Dialer, o.Bootstrap, o.ClientID = c.dialer, c.bootstrap, c.clientID
+	m := &monitor.Backup{Interval: o.Interval}
+	if addr := command.Text(s.cmd, "metrics-listener"); addr != "" {
+		stop, err := m.Serve(addr)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	o.OnStatus = func(status backup.Status) { m.Status.Store(&status) }
+	switch err := s.await(func(a *archive.Archive) error { return backup.Run(a.Task, o) }); {
+	case errors.Is(err, task.ErrStopped) && !o.Once:
+		return nil
+	case err != nil:
+		return err
+	}
+	status := m.Status.Load()
+	s.printf("Checkpoint %d of %s has %d topics and %d groups. New records: %s.",
+		status.Last.Number, archive.FormatTime(status.Last.TimeMs), len(status.Last.State.Topics), len(status.Last.State.Groups), size(status.Bytes))
+	if status.MissedOffsets > 0 {
+		return errors.New("the cluster has deleted records before they were backed up; ottla backup list names them; run the backup more often")
+	}
+	return nil
+}

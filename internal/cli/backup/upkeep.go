@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/upkeep"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/progress"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+func newVerify(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "verify --store URL", "Check that every checkpoint has all of its records, unchanged", (*session).verify)
+	cmd.Long = `The command reads the whole backup. It names each object that is missing or damaged, with its offsets, and
+then exits with 1.`
+	f := cmd.Flags()
+	f.String("bootstrap-server", "", "also compare the records of a checkpoint with the cluster of this `host:port[,host:port]`")
+	f.String("command-config", "", "a properties `file` with client settings")
+	f.String("topics", ".*", "compare only the topics whose whole name matches this `regex`")
+	f.String("at", "", "compare the checkpoint of this `time` instead of the newest")
+	return cmd
+}
+
+func (s *session) verify() error {
+	var compare func(*archive.Archive) ([]string, error)
+	if s.cmd.Flags().Changed("bootstrap-server") {
+		var err error
+		if compare, err = s.comparison(); err != nil {
+			return err
+		}
+	} else if given := command.GivenOf(s.cmd, "command-config", "topics", "at"); len(given) > 0 {
+		return command.Usage("--command-config, --topics and --at need --bootstrap-server")
+	}
+	return s.await(func(a *archive.Archive) error {
+		bar := progress.NewCounter(s.Err)
+		report, err := upkeep.Verify(a, func(done, total int64) { bar.Set("Checkpoints", done, total) })
+		bar.Clear()
+		for _, problem := range report.Problems {
+			s.printf("%s", problem)
+		}
+		if err != nil {
+			return err
+		}
+		s.printf("Read %d checkpoints and %d data objects with %s.", report.Checkpoints, report.DataObjects, size(report.Bytes))
+		var differences []string
+		if compare != nil {
+			differences, err = compare(a)
+		}
+		if n := len(report.Problems) + len(differences); n > 0 && err == nil {
+			err = fmt.Errorf("the verification has failed; problems: %d", n)
+		}
+		return err
+	})
+}
+
+func (s *session) comparison() (func(*archive.Archive) ([]string, error), error) {
+	topics, err := s.pattern("topics")
+	atMs, atErr := s.at()
+	c, clusterErr := s.cluster()
+	return func(a *archive.Archive) ([]string, error) {
+		numbers, err := a.Range()
+		if err != nil {
+			return nil, err
+		}
+		checkpoint, err := s.newest(a, numbers, atMs)
+		if err != nil {
+			return nil, err
+		}
+		cluster := source.New(source.Options{Env: s.env, Queue: a.Task.Queue, Dialer: c.dialer, Name: "cluster", ClientID: c.clientID, Bootstrap: c.bootstrap})
+		defer cluster.Close()
+		result, err := upkeep.Compare(a, checkpoint, topics, cluster)
+		for _, name := range result.Absent {
+			s.printf("The cluster has no topic %s.", name)
+		}
+		for _, problem := range result.Problems {
+			s.printf("%s", problem)
+		}
+		if err == nil && result.Partitions == 0 {
+			err = fmt.Errorf("the cluster has none of the checkpoint's topics that --topics selects")
+		} else if err == nil {
+			s.printf("Compared %d records in %d partitions of the checkpoint of %s.", result.Records, result.Partitions, archive.FormatTime(checkpoint.TimeMs))
+		}
+		return result.Problems, err
+	}, cmp.Or(err, atErr, clusterErr)
+}
+
+func newExpire(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "expire --store URL --keep DURATION", "Delete what only older checkpoints need", (*session).expire)
+	cmd.Long = `Every time within --keep stays restorable, and the newest checkpoint always does. Older records stay as long as
+one of those checkpoints has them. The command may run beside a backup and a restore.`
+	cmd.Flags().String("keep", "", "the `duration` that stays restorable, such as 30d")
+	cmd.Flags().Bool("dry-run", false, "count the objects, and delete nothing")
+	return cmd
+}
+
+func (s *session) expire() error {
+	if !s.cmd.Flags().Changed("keep") {
+		return command.Usage("--keep is missing")
+	}
+	keep, err := s.duration("keep", 0)
+	if err != nil {
+		return err
+	}
+	dryRun, _ := s.cmd.Flags().GetBool("dry-run")
+	return s.await(func(a *archive.Archive) error {
+		e, err := upkeep.Expire(a, time.Now().Add(-keep).UnixMilli(), dryRun)
+		switch {
+		case err != nil:
+			return err
+		case e.Oldest == nil:
+			s.printf("No checkpoint is old enough to expire.")
+			return nil
+		case e.Held != nil:
+			s.printf("A restore holds the checkpoint of %s, so its objects stay until a later run.", archive.FormatTime(e.Held.TimeMs))
+		}
+		verb, tense := "Deleted", "now begins"
+		if dryRun {
+			verb, tense = "Would delete", "would begin"
+		}
+		s.printf("%s %d checkpoints and %d data objects with %s. The backup %s at %s.",
+			verb, e.Checkpoints, e.DataObjects, size(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
+		if len(e.Damage) > 0 {
+			return fmt.Errorf("%d expired checkpoints cannot be read, and stay with their data objects: %w; run ottla backup verify", len(e.Damage), e.Damage[0])
+		}
+		return nil
+	})
+}

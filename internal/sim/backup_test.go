@@ -1,0 +1,209 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/backup"
+	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/restore"
+)
+
+// newBackedUpTopic backs up topic t, with three records, and returns the checkpoint's time.
+func newBackedUpTopic(t *testing.T, topicSettings ...string) (*backupRun, int64) {
+	r := newBackupRun(t, 1, oneNode(fastCleaner...), oneNode("log.retention.ms=1000", "log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0"))
+	r.must(r.src.createTopic("t", 1, 1, topicSettings...))
+	r.produce(r.src, "t", "a=1", "b=1")
+	r.produce(r.src, "t", "c=1")
+	return r, r.backUp()
+}
+
+var briefTombstones = []string{"cleanup.policy=compact", "segment.ms=1000", "delete.retention.ms=5000"}
+
+func TestBackupRestoresADeletedTopic(t *testing.T) {
+	r, _ := newBackedUpTopic(t, "retention.ms=600000", "max.message.bytes=5000000")
+	r.commit(r.src, "g", "t", 2, 0)
+	before := r.backUp()
+	r.deleteTopic(r.src, "t")
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "x=2")
+	r.backUp()
+
+	r.expectRestored(r.restoring(before, "", "t"), "0:a=1 1:b=1 2:c=1")
+	r.expectRestored(r.restoring(0, "-new", "t"), "0:x=2")
+	r.expect(r.committed("g", "t").CommittedOffset == 2 && r.committed("g", "t-new").CommittedOffset == -1, "the group has other offsets")
+	r.expect(r.setting("t", "retention.ms") == "-1" && r.setting("t", "max.message.bytes") == "5000000", "the topic has other settings")
+	r.expect(len(r.entries()) == 0 && len(r.objects(archive.HoldPrefix)) == 0, "the restore has left its mirror or its hold")
+	r.RunFor(10 * time.Second) // the destination's default retention is a second
+	r.produce(r.dst, "t", "d=1")
+	entries, _, _ := r.consume(r.dst, "t", 0)
+	r.expect(len(entries) == 4, "the topic has %v", entries)
+}
+
+func TestBackupKeepsRecordsThatWereDeletedByMistake(t *testing.T) {
+	r, before := newBackedUpTopic(t)
+	r.must(r.deleteRecords(r.src, "t", 1))
+	r.expectRestored(r.restoring(r.backUp(), "-after", "t"), "1:b=1 2:c=1")
+	r.expectRestored(r.restoring(before, "-before", "t"), "0:a=1 1:b=1 2:c=1")
+
+	r.produce(r.src, "t", "d=1", "e=1")
+	r.must(r.deleteRecords(r.src, "t", 4))
+	r.expectRestored(r.restoring(r.backUp(), "-gap", "t"), "4:e=1")
+	r.expect(r.status.MissedOffsets == 1 && r.hasLogged("The cluster deleted records"), "the backup has not reported the gap")
+}
+
+func TestBackupKeepsBothHistoriesOfATruncatedLog(t *testing.T) {
+	r, before := newBackedUpTopic(t)
+	m := r.src.broker(1)
+	_, p, _ := leaderReplica(r.src, "t", 0)
+	m.machine.Do("lose", func() { r.must(p.Log().TruncateTo(2)) })
+	r.restart(r.src, m)
+	r.produce(r.src, "t", "x=2", "y=2")
+	r.expectRestored(r.restoring(r.backUp(), "-after", "t"), "0:a=1 1:b=1 2:x=2 3:y=2")
+	r.expectRestored(r.restoring(before, "-before", "t"), "0:a=1 1:b=1 2:c=1")
+}
+
+func TestBackupThatWasAwayBringsNoDeletedKeyBack(t *testing.T) {
+	r, before := newBackedUpTopic(t, briefTombstones...)
+	r.produce(r.src, "t", "a", "b=2")
+	r.idle(30 * time.Second)
+	_, _, end := r.consume(r.src, "t", 0)
+	r.expectRestored(r.restoring(r.backUp(), "-after", "t"), fmt.Sprintf("2:c=1 4:b=2 %d:hot=1", end-1))
+	r.expectRestored(r.restoring(before, "-before", "t"), "0:a=1 1:b=1 2:c=1")
+	r.expect(r.setting("t-after", "delete.retention.ms") == "5000", "delete.retention.ms is %s", r.setting("t-after", "delete.retention.ms"))
+}
+
+func TestBackupExpiryKeepsOldKeys(t *testing.T) {
+	for _, fullCopies := range []time.Duration{time.Hour, 10 * time.Second} {
+		r, first := newBackedUpTopic(t, briefTombstones...)
+		r.options.FullCopyInterval = fullCopies
+		writer := r.launchBackup(false /* once */)
+		r.idle(40 * time.Second)
+		writer.kill()
+		last, stored := r.backUp(), r.objects(archive.DataPrefix)
+		r.must(r.finish(r.launchExpiry(last)))
+		left := r.objects(archive.DataPrefix)
+		r.expect(slices.Contains(left, stored[0]) == (fullCopies == time.Hour), "%d of %d data objects are left", len(left), len(stored))
+		_, _, end := r.consume(r.src, "t", 0)
+		r.expectRestored(r.restoring(0, "", "t"), fmt.Sprintf("0:a=1 1:b=1 2:c=1 %d:hot=1", end-1))
+		_, err := r.restore(r.restoring(first, "-old", "t"))
+		r.refused(err, "is before the backup")
+		r.expect(r.verify() == "", "the verification fails")
+	}
+}
+
+func TestBackupExpiryLeavesWhatAnInterruptedRestoreNeeds(t *testing.T) {
+	r, first := newBackedUpTopic(t)
+	var plan *restore.Plan
+	interrupted := r.launchRestore(r.restoring(first, "", "t"), &plan)
+	r.RunUntil(time.Minute, func() bool { return len(r.entries()) > 0 })
+	interrupted.kill()
+	r.must(r.deleteRecords(r.src, "t", 3))
+	r.must(r.finish(r.launchExpiry(r.backUp())))
+	r.expectRestored(r.restoring(first, "", "t"), "0:a=1 1:b=1 2:c=1")
+	r.must(r.finish(r.launchExpiry(r.nowMs())))
+	r.expect(len(r.objects(archive.DataPrefix)) == 0, "expired records are left")
+}
+
+func TestBackupFencesASecondWriter(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	first := r.launchBackup(false /* once */)
+	r.RunFor(time.Second)
+	first.machine.Freeze()
+	second := r.launchBackup(false /* once */)
+	r.idle(10 * time.Second)
+	r.must(r.finish(r.launchExpiry(r.nowMs()))) // frees the number that the first would write next
+	first.machine.Thaw()
+	r.expect(errors.Is(r.finish(first), backup.ErrFenced) && !second.isDone, "the writers have ended with %v and %v", first.err, second.err)
+	r.expect(r.verify() == "", "the verification fails")
+}
+
+func TestBackupNamesDamagedObjects(t *testing.T) {
+	for name, c := range map[string]struct {
+		prefix string
+		damage func(objects map[string][]byte, key string)
+	}{
+		"missing records":    {archive.DataPrefix, func(o map[string][]byte, key string) { delete(o, key) }},
+		"short records":      {archive.DataPrefix, func(o map[string][]byte, key string) { o[key] = o[key][:20] }},
+		"other base offset":  {archive.DataPrefix, func(o map[string][]byte, key string) { o[key][7]++ }},
+		"missing checkpoint": {archive.CheckpointPrefix, func(o map[string][]byte, key string) { delete(o, key) }},
+		"damaged checkpoint": {archive.CheckpointPrefix, func(o map[string][]byte, key string) { o[key][30]++ }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, first := newBackedUpTopic(t)
+			r.must(r.src.createTopic("u", 1, 1))
+			writer := r.launchBackup(false /* once */)
+			r.RunFor(time.Second)
+			old := r.objects(c.prefix)
+			r.produce(r.src, "t", "d=1", "e=1")
+			r.RunFor(2 * time.Second)
+			key := slices.DeleteFunc(r.objects(c.prefix), func(key string) bool { return slices.Contains(old, key) })[0]
+			r.produce(r.src, "t", "f=1")
+			r.produce(r.src, "u", "x=1")
+			r.RunFor(2 * time.Second)
+			writer.kill()
+			c.damage(r.Bucket().Objects, key)
+
+			problems := r.verify()
+			r.expect(strings.Contains(problems, key) && strings.Contains(problems, "t-0 has lost offsets 3 to 4"), "the verification says: %s", problems)
+			r.expectRestored(r.restoring(0, "", "u"), "0:x=1")
+			r.expectRestored(r.restoring(first, "-before", "t"), "0:a=1 1:b=1 2:c=1")
+			o := r.restoring(0, "", "t")
+			_, err := r.restore(o)
+			r.refused(err, "t-0, offsets 3 to 4")
+			r.refused(err, key)
+			o.AcceptDamage = true
+			r.expectRestored(o, "0:a=1 1:b=1 2:c=1 5:f=1")
+		})
+	}
+}
+
+func TestBackupRefusesBadInput(t *testing.T) {
+	r, at := newBackedUpTopic(t)
+	r.must(r.dst.createTopic("t", 1, 1))
+	r.RunFor(5 * time.Minute)
+	stored := maps.Clone(r.Bucket().Objects)
+	refuses := func(o restore.Options, text string) {
+		t.Helper()
+		_, err := r.restore(o)
+		r.refused(err, text)
+	}
+	refuses(r.restoring(0, "", "t"), "topic t exists")
+	refuses(r.restoring(at-1, "2", "t"), "is before the backup")
+	refuses(r.restoring(r.nowMs(), "2", "t"), "no checkpoint near")
+	refuses(r.restoring(0, "2", "other"), "not among the restored ones")
+	refuses(r.restoring(0, "/", "t"), "no valid name")
+	dryRun := r.restoring(0, "2", "t")
+	dryRun.DryRun = true
+	_, err := r.restore(dryRun)
+	r.must(err)
+
+	r.options.Bootstrap = brokerAddresses(r.dst)
+	r.refused(r.finish(r.launchBackup(false /* once */)), "give each cluster its own prefix")
+	r.options.Bootstrap = []string{"source-b1:1"}
+	r.refused(r.finish(r.launchBackup(false /* once */)), "check --bootstrap-server")
+	r.expect(len(r.Bucket().Objects) == len(stored) && knownImage(r.dst).Topics.ByName("t2") == nil && len(r.entries()) == 0, "something has changed")
+
+	newer := archive.Checkpoint{Header: archive.Header{Version: archive.Version + 1, Number: 2, Base: 2}}
+	r.Bucket().Objects[archive.NumberedKey(archive.CheckpointPrefix, 2)] = newer.Encode()
+	refuses(r.restoring(0, "2", "t"), "newer format")
+	r.refused(r.finish(r.launchBackup(false /* once */)), "newer format")
+	r.refused(r.finish(r.launchExpiry(r.nowMs())), "newer format")
+	r.expect(len(r.Bucket().Objects) == len(stored)+1, "the store has changed")
+}
+
+func TestBackupOfManyPartitionsNeedsFewObjects(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	for i := range 30 {
+		r.must(r.src.createTopic(fmt.Sprint("t", i), 2, 1))
+		r.produce(r.src, fmt.Sprint("t", i), "a=1")
+	}
+	before := len(r.Bucket().Objects)
+	r.backUp()
+	r.expect(len(r.Bucket().Objects) == before+3, "a checkpoint, its spare and its records take %d objects", len(r.Bucket().Objects)-before)
+}
