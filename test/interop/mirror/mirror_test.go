@@ -160,7 +160,8 @@ func (m *move) run(sourceAddress string, restartSource func()) {
 	}
 }
 
-func TestKafkaWithTLSAndSCRAM(t *testing.T) {
+// newSecuredMove returns the address of Kafka's listener with TLS and SCRAM. The last of sourceFlags is its client file.
+func newSecuredMove(t *testing.T) (_ *move, address string) {
 	notAfter := time.Now().Add(time.Hour)
 	authority, err := certs.NewAuthority(notAfter)
 	shop.Check(t, err)
@@ -185,10 +186,17 @@ func TestKafkaWithTLSAndSCRAM(t *testing.T) {
 	m.sourceFlags = []string{"--source-config", writeFile(t, "security.protocol=SASL_SSL", "ssl.truststore.type=PEM",
 		"ssl.truststore.location="+writeFile(t, string(authority.PEM)), "sasl.mechanism=SCRAM-SHA-512",
 		"sasl.jaas.config="+module+` username="mirror" password="`+password+`";`)}
-	m.run(secured, func() {
-		m.kafka.Kill()
-		m.kafka = old.StartKafka(t)
-	})
+	return m, secured
+}
+
+func (m *move) restartKafka() {
+	m.kafka.Kill()
+	m.kafka = m.old.StartKafka(m.t)
+}
+
+func TestKafkaWithTLSAndSCRAM(t *testing.T) {
+	m, secured := newSecuredMove(t)
+	m.run(secured, m.restartKafka)
 }
 
 // TestKafkaUnderZooKeeper has a source without topic ids, and topics in message formats 0 and 1.

@@ -1,0 +1,95 @@
+//go:build interop
+
+package tiered
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+// BenchmarkBackup moves 1 GiB by each way in turn, and reports MB/s, and the peak memory of the two commands.
+// The plain transfers have the backup's object size, and as many requests in flight.
+func BenchmarkBackup(b *testing.B) {
+	const totalMiB, objectMiB, width = 1024, 8, 4
+	c, s3 := benchCluster(b, 256, totalMiB)
+	storeFile := filepath.Join(b.TempDir(), "store")
+	settings := strings.ReplaceAll(strings.Join(s3Settings(s3.EndpointURL().String())[1:], "\n"), "rsm.config.storage.", "")
+	c.must(os.WriteFile(storeFile, []byte(settings), 0o600))
+	store := " --store s3://" + bucket + "/backup --store-config " + storeFile
+	run := func(line string) (peakMiB float64) {
+		cmd := exec.CommandContext(b.Context(), servertest.Binary(b), strings.Fields(line)...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			b.Fatalf("%s: %v\n%s", line, err, out)
+		}
+		return float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss) / 1024
+	}
+	measure := func(name string, fn func()) {
+		syscall.Sync()
+		started := time.Now()
+		fn()
+		b.ReportMetric(totalMiB*(1<<20)/1e6/time.Since(started).Seconds(), name+"-MB/s")
+	}
+	eachObject := func(transfer func(key string) error) {
+		var lanes sync.WaitGroup
+		for lane := range width {
+			lanes.Go(func() {
+				for i := lane; i < totalMiB/objectMiB; i += width {
+					if err := transfer(fmt.Sprint("plain/", i)); err != nil {
+						b.Error(err)
+					}
+				}
+			})
+		}
+		lanes.Wait()
+	}
+	destination := func() (flag string) {
+		n := servertest.New(b)
+		run("storage format --standalone -t AAAAAAAAAAAAAAAAAAAAAg -c " + n.Properties)
+		n.Start(b)
+		return " --bootstrap-server " + n.Bootstrap
+	}
+	mirrored, restored := destination(), destination()
+	segments, _ := filepath.Glob(filepath.Join(c.nodes[0].Data, name+"-0", "*.log"))
+	body, err := os.ReadFile(segments[0])
+	c.must(err)
+	body = bytes.Clone(body[:objectMiB<<20])
+
+	measure("consumer", func() { c.drain(b.Context(), totalMiB*perMiB) })
+	measure("upload", func() {
+		eachObject(func(key string) error {
+			_, err := s3.PutObject(b.Context(), bucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{DisableContentSha256: true})
+			return err
+		})
+	})
+	measure("backup", func() {
+		b.ReportMetric(run("backup run --once --bootstrap-server "+c.nodes[0].Bootstrap+store), "backup-peak-MiB")
+	})
+	measure("download", func() {
+		eachObject(func(key string) error {
+			object, _, _, err := minio.Core{Client: s3}.GetObject(b.Context(), bucket, key, minio.GetObjectOptions{})
+			if err == nil {
+				defer object.Close()
+				_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, object, make([]byte, 1<<20))
+			}
+			return err
+		})
+	})
+	measure("mirror", func() {
+		run("mirror create --mirror m --topics " + name + " --source " + c.nodes[0].Bootstrap + mirrored)
+		run("mirror promote --mirror m --quiet-time 0s" + mirrored)
+	})
+	measure("restore", func() { b.ReportMetric(run("backup restore"+restored+store), "restore-peak-MiB") })
+}
