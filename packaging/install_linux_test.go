@@ -61,6 +61,10 @@ func runService(m machine) {
 	service.run(installed, "ready", properties, "--wait", "60s")
 	service.roundTrip(installed, "localhost:9092")
 	contains(m.t, service.run("/usr/lib/ottla/bin/kafka-topics.sh", "--bootstrap-server", "localhost:9092", "--list"), "orders")
+	const backupUnit = "usr/lib/systemd/system/ottla-backup.service"
+	flags := "--bootstrap-server localhost:9092 --store file:///var/lib/ottla/backup --once"
+	backup := strings.Replace(field(backupUnit, "ExecStart=(.*)"), "$"+field(backupUnit, `# (\w+)=--`), flags, 1)
+	contains(m.t, service.run(strings.Fields(backup)...), "has 1 topics")
 	stop()
 }
 
