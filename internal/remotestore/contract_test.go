@@ -91,6 +91,10 @@ func checkContract(t *testing.T, url string, properties map[string]string) {
 					}
 				case !errors.Is(err, env.ErrObjectExists):
 					t.Error(err)
+				default: // a retry after a lost response finds the writer's own object
+					if got, _ := s.get("race"); bytes.Equal(got, []byte{i}) {
+						winners.Add(1)
+					}
 				}
 			})
 		}
