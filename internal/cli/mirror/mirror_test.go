@@ -273,6 +273,29 @@ func TestVerifyAndTimeout(t *testing.T) {
 	expect(t, target, "verify", 1, "the record at offset 2 has another value")
 }
 
+func TestSourceBelowItsMinISR(t *testing.T) {
+	t.Parallel()
+	old, target := ottlatest.Start(t, ottlatest.Brokers(2), ottlatest.Setting("min.insync.replicas", "2"), ottlatest.Topic("t", 1)),
+		ottlatest.Start(t, ottlatest.Brokers(1))
+	leader := old.Leader("t", 0)
+	expect(t, target, "create --topics t --source "+old.BootstrapServers(), 0)
+	expect(t, target, "promote --accept typo", 1, "use topics, records")
+	for _, broker := range old.Brokers() {
+		if broker != leader {
+			broker.Stop()
+		}
+	}
+	old.AwaitISR("t", 0, leader)
+	produce(t, newClient(t, old, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()), "t", "a=1", "b=1")
+	expect(t, target, "verify", 1, "t-0 was not compared: the source has 2 offsets that it has not committed")
+	expect(t, target, "plan --json", 1, `"kind": "min-isr"`)
+	expect(t, target, "promote --quiet-time 0s --timeout 0s", 1, "cannot commit its last 2 offsets", "--accept")
+	expect(t, target, "promote --quiet-time 0s --accept min-isr", 0, "Accepted: [min-isr] t-0")
+	expect(t, target, "apply-retention --dry-run", 0, "Topic t would get")
+	expect(t, target, "apply-retention", 0, "Topic t has")
+	expect(t, target, "apply-retention", 0, "No topic")
+}
+
 func TestVerifyFindsMissingPartitions(t *testing.T) {
 	t.Parallel()
 	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1), ottlatest.Topic("other", 1), ottlatest.Topic("tmp", 1)),

@@ -82,6 +82,17 @@ func (r *reader) askLeader(ctx context.Context, req kmsg.Request) (kmsg.Response
 	return resp, nil
 }
 
+// logEnd returns the leader's log end offset, which includes the records that are not committed. A broker that does
+// not reveal it gives the high watermark.
+func (r *reader) logEnd(ctx context.Context) int64 {
+	debugging := r.Reader
+	debugging.MayBeFollower = true
+	if w, err := debugging.LeaderWatermarks(ctx); err == nil {
+		return w.High
+	}
+	return r.highWatermark
+}
+
 // open finds the partition's leader and its offsets.
 func (r *reader) open(ctx context.Context) error {
 	metadata, err := metadataOf(ctx, r.client, r.Topic)

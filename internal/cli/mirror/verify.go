@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -174,6 +175,9 @@ func (c *comparison) run(ctx context.Context) error {
 	case !c.isPromoted && c.ours.start > c.theirs.start:
 		return differs("the mirror starts at offset %d, and the source at %d", c.ours.start, c.theirs.start)
 	}
+	if err := c.checkUncommitted(ctx); err != nil {
+		return err
+	}
 	c.start, c.end = max(c.ours.start, c.theirs.start), min(c.ours.stable, c.theirs.stable)
 	c.lag = max(c.theirs.stable-c.ours.stable, 0)
 	seed := maphash.MakeSeed()
@@ -186,6 +190,24 @@ func (c *comparison) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// commitPatience is for how long the source's high watermark may stand still below its log end offset.
+const commitPatience = 2 * time.Second
+
+// checkUncommitted fails if the source has records that no consumer can read, as after acks=1 writes below its min ISR.
+func (c *comparison) checkUncommitted(ctx context.Context) error {
+	end := c.theirs.logEnd(ctx)
+	for deadline := time.Now().Add(commitPatience); end > c.theirs.highWatermark; time.Sleep(commitPatience / 20) {
+		w, err := c.theirs.LeaderWatermarks(ctx)
+		if err != nil || w.High > c.theirs.highWatermark {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the source has %d offsets that it has not committed; check whether it is below its min ISR", end-w.High)
+		}
+	}
+	return nil
 }
 
 var errTooManyKeys = errors.New("too many keys for one pass")
