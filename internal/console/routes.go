@@ -33,6 +33,7 @@ func (c *Console) routes() http.Handler {
 		"GET /brokers/{id}":                   ofCluster((*request).broker),
 		"GET /balance":                        ofCluster((*request).balance),
 		"GET /mirrors":                        ofCluster((*request).mirrors),
+		"GET /mirrors/plan":                   (*request).mirrorPlan,
 		"GET /topics":                         (*request).topics,
 		"GET /topics/{topic}":                 ofTopic(acl.Describe, (*request).topic),
 		"GET /topics/{topic}/{index}":         ofPartition(acl.Describe, (*request).partition),

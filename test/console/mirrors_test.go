@@ -84,6 +84,12 @@ func TestMirrorsPage(t *testing.T) {
 		ops.lacks(path, "payroll", "payments")
 	}
 
+	admin.await("/mirrors", `href="/mirrors/plan?mirror=old"`)
+	admin.await("/mirrors/plan?mirror=old", "blocked", "topic payments exists in both clusters", "orders-0 is 3 offsets behind")
+	admin.await("/mirrors/plan.json?mirror=old", `"kind":"records","blocks":true,"topic":"orders"`)
+	admin.expect(http.StatusNotFound, "/mirrors/plan?mirror=other", nil)
+	ops.expect(http.StatusForbidden, "/mirrors/plan?mirror=old", nil)
+
 	run("mirror", "failover", "--mirror", "old", "--topic", "orders")
 	admin.await("/mirrors.json", `"Topic":"orders","Cause":"","State":"promoted","Partitions":1,"Lag":-1,"LagTime":-1}]`)
 }
@@ -156,7 +162,7 @@ func TestMirrorSecrets(t *testing.T) {
 	run(strings.ReplaceAll(hiddenLogin, `"`, `\"`), "dump-log", "--cluster-metadata-decoder", "--files", segments[0])
 	run(hiddenLogin, "metadata-shell", "--snapshot", segments[0], "cat", "/image/configs/BROKER:-2/ottla.mirror.definition.old")
 	check("the metadata log's page", v.await("/metadata-log.json?type=Config"), "ottla.mirror.definition.old")
-	for _, path := range []string{"/", "/problems", "/mirrors", "/mirrors.json", "/metadata-log", "/brokers/1?defaults=1", "/topics/orders?defaults=1"} {
+	for _, path := range []string{"/", "/problems", "/mirrors", "/mirrors.json", "/mirrors/plan?mirror=old", "/metadata-log", "/brokers/1?defaults=1", "/topics/orders?defaults=1"} {
 		v.lacks(path, sourceSecret)
 	}
 

@@ -1,0 +1,64 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+)
+
+const (
+	// planTimeout leaves time to send the page within writeTimeout.
+	planTimeout = 12 * time.Second
+	// planQuietTime is the default of ottla mirror plan.
+	planQuietTime = 5 * time.Second
+)
+
+type mirrorPlanPage struct {
+	Mirror                     string
+	Groups, Blocking, Warnings int
+	Findings                   []api.Finding
+	Pager                      pager
+}
+
+// mirrorPlan needs Alter on the cluster, as ottla mirror plan does, because it shows the source's users and ACLs.
+// It reads the source, so the browser does not refresh it.
+func (r *request) mirrorPlan() page {
+	if p, denied := r.denied(acl.Alter, acl.ResourceCluster, acl.ClusterName); denied {
+		return p
+	}
+	name := r.query.Get("mirror")
+	if r.mirrorLedger()[ledger.MirrorKey(name)] == "" {
+		return notFound("There is no mirror " + inspect.Clip(name) + ".")
+	}
+	command := r.command("mirror plan", "--mirror", name)
+	if r.node.Node().Broker() == nil {
+		return failed(http.StatusServiceUnavailable, "Only a broker can compare the clusters. Open a broker's console, or run "+command+".")
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, planTimeout)
+	defer cancel()
+	reply, err := inspect.Await(ctx, func(done func(inspect.Reply[api.Comparison])) {
+		r.node.Node().Mirrors().Plan(api.Cutover{Mirror: name, QuietMs: planQuietTime.Milliseconds()}, func(c api.Comparison, err error) {
+			done(inspect.Reply[api.Comparison]{Value: c, Err: err})
+		})
+	})
+	if err != nil {
+		return failed(http.StatusGatewayTimeout, "The comparison takes longer than "+planTimeout.String()+". Run "+command+".")
+	}
+	if reply.Err != nil {
+		return failed(http.StatusServiceUnavailable, "The clusters cannot be compared: "+reply.Err.Error()+".")
+	}
+	all := reply.Value.Findings
+	p := mirrorPlanPage{Mirror: name, Groups: len(reply.Value.Groups), Pager: r.pager(len(all))}
+	for _, f := range all {
+		if f.Blocks {
+			p.Blocking++
+		}
+	}
+	p.Warnings, p.Findings = len(all)-p.Blocking, all[min(r.skip(), len(all)):min(r.skip()+inspect.PageSize, len(all))]
+	return page{Title: "Plan of " + name, Parents: []link{{"Mirrors", "/mirrors"}}, Still: true, template: "mirror-plan", data: p, Command: command}
+}
