@@ -36,7 +36,7 @@ func (p *partition) isContinuedBy(d *protocol.FetchResponsePartitionData) bool {
 
 func (p *partition) beginAppend(d *protocol.FetchResponsePartitionData) *plainAppend {
 	p.syncedMs = p.caughtUpMs()
-	p.sourceStart, p.sourceEnd, p.lastCopy, p.isAppending = d.LogStartOffset, d.HighWatermark, p.m.s.Env.Monotonic(), true
+	p.sourceStart, p.sourceEnd, p.lastCopy, p.job = d.LogStartOffset, d.HighWatermark, p.m.s.Env.Monotonic(), appending
 	if p.replica.HighWatermark() >= p.end {
 		p.uncommitted = 0
 	}
@@ -86,7 +86,8 @@ func (f *fetcher) runAppends(appends []*plainAppend, sentMs int64, done func()) 
 
 func (f *fetcher) endAppend(a *plainAppend, sentMs int64) {
 	p := a.p
-	if p.isAppending = false; a.bytes > 0 {
+	defer p.checkInvariants()
+	if p.job = noJob; a.bytes > 0 {
 		p.advance(a.appended, a.bytes)
 	}
 	switch {

@@ -315,7 +315,7 @@ func (p *partition) deleteRetentionMs() int64 {
 
 // beginAudit stops the appends, and has the source's log read from its start.
 func (p *partition) beginAudit(log replica.Log) {
-	p.audit, p.restoration, p.cause = &audit{end: p.end}, nil, ""
+	p.audit, p.restoration, p.failure.cause = &audit{end: p.end}, nil, ""
 	p.step, p.offset = auditing, max(p.sourceStart, log.StartOffset())
 	p.fetcher.markDirty(p)
 	p.m.waitingAudits = append(p.m.waitingAudits, p)

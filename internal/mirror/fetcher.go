@@ -260,9 +260,9 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 				d.Records = source.WithoutBatchesBelow(d.Records, p.offset)
 			}
 			switch {
-			case p == nil || !p.session.isListed || p.session.isDirty || p.isAppending: // the response is to an earlier offset
+			case p == nil || !p.isAwaitingResponse(): // the response is to an earlier offset
 			case d.ErrorCode == kerr.OffsetOutOfRange.Code:
-				outOfRange = append(outOfRange, p)
+				p.job, outOfRange = locating, append(outOfRange, p)
 			case d.ErrorCode != kerr.None:
 				p.fail(fmt.Errorf("source broker %s responds with %s", f.key.addr, kerr.Name(d.ErrorCode)))
 			case p.isContinuedBy(d):
@@ -291,6 +291,7 @@ func (f *fetcher) deliver(p *partition, d *protocol.FetchResponsePartitionData, 
 	if p.onFetched(d, sentMs); p.fetcher == f && p.offset != offset {
 		f.markDirty(p)
 	}
+	p.checkInvariants()
 }
 
 // locate asks for the log start offsets of partitions whose fetch offsets were out of range.
@@ -305,7 +306,7 @@ func (f *fetcher) locate(partitions []*partition) {
 	names := make([]source.Partition, len(partitions))
 	for i, p := range partitions {
 		p.detach()
-		names[i], p.isLocating = p.name, true
+		names[i] = p.name
 		if leaders.Topics[p.name.Topic] == nil {
 			leaders.Topics[p.name.Topic] = &source.Topic{Leaders: make([]source.Leader, len(p.topic.local.Partitions))}
 		}
@@ -313,7 +314,7 @@ func (f *fetcher) locate(partitions []*partition) {
 	}
 	link.Offsets(leaders, names, source.Earliest, func(starts map[source.Partition]int64, err error) {
 		for _, p := range partitions {
-			p.isLocating = false
+			p.job = noJob
 			switch start, ok := starts[p.name]; {
 			case !p.wantsRecords():
 			case m.link != link:

@@ -27,7 +27,7 @@ func (p *partition) tail() (tail source.Tail, mayBeHidden bool) {
 
 // isAwaitingResponse reports whether the source knows the partition's fetch offset, and owes the records there.
 func (p *partition) isAwaitingResponse() bool {
-	return p.session.isListed && !p.session.isDirty && !p.isAppending
+	return p.session.isListed && !p.session.isDirty && p.job == noJob
 }
 
 // probeStalled fills the last offsets of partitions if the source has no batch for them.

@@ -313,7 +313,7 @@ func (m *mirror) noteSourceError(err error) {
 }
 
 func (m *mirror) scheduleRefresh() {
-	if !slices.ContainsFunc(m.partitions, func(p *partition) bool { return p.wantsRecords() && (p.cause != "" || p.isWaiting()) }) && m.link != nil {
+	if !slices.ContainsFunc(m.partitions, func(p *partition) bool { return p.wantsRecords() && (p.failure.cause != "" || p.isWaiting()) }) && m.link != nil {
 		m.retryDelay = minRetry
 		m.refreshIn(pollInterval)
 		return

@@ -25,17 +25,8 @@ const (
 	maxStoppedPartitions = 50
 )
 
-// step says what a partition's next fetch is for.
-type step int8
-
-const (
-	comparing step = iota // the last local batch, with the source's
-	probing               // whether the source's log still reaches the local log end
-	auditing              // the source's whole log, for deletions that the mirror has missed
-	copying
-)
-
-// partition is a partition of a mirror topic that this broker leads in one leader epoch.
+// partition is a partition of a mirror topic that this broker leads in one leader epoch. partition_state.go
+// has its states and invariants.
 type partition struct {
 	m           *mirror
 	name        source.Partition
@@ -48,15 +39,12 @@ type partition struct {
 	session     sessionEntry
 	sourceEpoch int32 // the highest leader epoch seen at the source
 	step        step
+	job         job
 	offset      int64 // of the next fetch
 	end         int64 // the local log end offset
 	uncommitted int   // bytes appended since the followers last had everything
 	restartedAt int64 // where this leader has restarted the log, or 0
 	skipped     int64 // offsets that the source deleted before this leader could copy them
-	// isLocating is set while the source is asked for its log start offset.
-	isLocating bool
-	// isAppending is set while a background job appends to the log, even if the partition has left its fetcher.
-	isAppending bool
 
 	sourceStart, sourceEnd int64 // -1 until the source has responded
 	isVerified             bool  // the source has been found to continue the local log
@@ -73,21 +61,20 @@ type partition struct {
 	overruns int // audits in a row that took too long
 
 	failures     int
-	cause        string // of the current failure
-	isLasting    bool   // no retry is expected to end the failure
-	failingSince time.Duration
+	failure      failure
 	shorterSince time.Duration // when the source's log was first found to end before the local one, or 0
 	// stopCause is set from the decision to stop until the ledger has it.
 	stopCause string
 	isStoring bool
-	isSettled bool  // the transactions that were open at the promotion are aborted
-	settledAt int64 // the log end offset at that time
+	// settledAt is the log end offset once the transactions that were open at the promotion are aborted, or -1.
+	settledAt int64
 }
 
 func newPartition(m *mirror, name source.Partition, r *replica.Partition, leaderEpoch int32) *partition {
 	return &partition{
 		m: m, name: name, replica: r, leaderEpoch: leaderEpoch,
-		sourceEpoch: -1, verifiedEpoch: -1, sourceStart: -1, sourceEnd: -1, lastProducer: record.NoProducerID, lastCopy: m.s.Env.Monotonic(),
+		sourceEpoch: -1, verifiedEpoch: -1, sourceStart: -1, sourceEnd: -1, settledAt: -1,
+		lastProducer: record.NoProducerID, lastCopy: m.s.Env.Monotonic(),
 	}
 }
 
@@ -97,12 +84,13 @@ func (p *partition) setTopic(t *topic) {
 	}
 	p.topic, p.syncedMs = t, max(p.syncedMs, t.CreatedMs)
 	if t.StopCause(p.name.Index) != "" {
-		p.stopCause, p.cause, p.shorterSince = "", "", 0
+		p.stopCause, p.failure.cause, p.shorterSince = "", "", 0
 	}
 	if !p.wantsRecords() {
 		p.detach()
 	}
 	p.settle()
+	p.checkInvariants()
 }
 
 func (p *partition) stoppedBy() string { return cmp.Or(p.topic.StopCause(p.name.Index), p.stopCause) }
@@ -112,7 +100,7 @@ func (p *partition) wantsRecords() bool {
 }
 
 func (p *partition) isWaiting() bool {
-	return p.fetcher == nil && !p.isLocating && !p.isAppending && p.wantsRecords()
+	return p.fetcher == nil && p.job == noJob && p.wantsRecords()
 }
 
 // caughtUpMs is syncedMs, including the fetches that had nothing to say about the partition.
@@ -139,11 +127,8 @@ func (p *partition) detach() {
 // the source again, so no failure can hide a change of the source.
 func (p *partition) fail(err error) {
 	p.detach()
-	if p.cause == "" {
-		p.failingSince = p.m.s.Env.Monotonic()
-	}
 	p.failures++
-	p.cause, p.isLasting = err.Error(), errors.As(err, new(lastingError)) || errors.Is(err, source.ErrReplaced)
+	p.noteFailure(err)
 	p.m.refreshIn(p.m.retryDelay)
 }
 
@@ -177,6 +162,7 @@ func (p *partition) tick() {
 	p.storeStop()
 	p.followStart()
 	p.settle()
+	p.checkInvariants()
 }
 
 // checkIdentity fails unless the source still has the topic that was mirrored.
@@ -214,7 +200,7 @@ func (p *partition) onMetadata(metadata *source.Metadata, err error) {
 	}
 	leader := metadata.Leader(p.name)
 	switch isOutdated := leader.Epoch >= 0 && leader.Epoch < p.sourceEpoch; {
-	case p.isLocating, p.isAppending, p.fetcher != nil && (isOutdated || leader.Epoch == p.sourceEpoch && leader.Addr == p.fetcher.key.addr):
+	case p.job != noJob, p.fetcher != nil && (isOutdated || leader.Epoch == p.sourceEpoch && leader.Addr == p.fetcher.key.addr):
 	case leader.Addr == "":
 		p.fail(errors.New("the partition has no leader at the source"))
 	case isOutdated:
@@ -311,7 +297,7 @@ func (p *partition) producerIDMapping() func(int64) int64 {
 
 // onCopied runs once the log has all batches of a fetch that was sent at sentMs.
 func (p *partition) onCopied(sentMs int64) {
-	p.isVerified, p.cause, p.shorterSince, p.verifiedEpoch = true, "", 0, p.sourceEpoch
+	p.isVerified, p.failure.cause, p.shorterSince, p.verifiedEpoch = true, "", 0, p.sourceEpoch
 	if p.end >= p.sourceEnd {
 		p.syncedMs, p.atSource, p.restoration = max(p.syncedMs, sentMs), nil, nil
 	}
@@ -479,7 +465,7 @@ func (p *partition) openTransactions(log replica.Log) (open []replica.Producer) 
 // settle aborts the source's open transactions in a promoted partition, since no coordinator here knows
 // them. Every new leader checks, because it may lack the markers of its predecessor.
 func (p *partition) settle() {
-	if p.isSettled || p.topic.Phase != ledger.Promoted {
+	if p.isSettled() || p.topic.Phase != ledger.Promoted {
 		return
 	}
 	log := p.replica.Log()
@@ -495,14 +481,11 @@ func (p *partition) settle() {
 			_, err = writer.AppendAsLeader(p.leaderEpoch, marker)
 		}
 		if err != nil {
-			if p.cause == "" {
-				p.failingSince = p.m.s.Env.Monotonic()
-			}
-			p.cause, p.isLasting = fmt.Sprintf("cannot abort the transaction that is open since offset %d: %v", producer.TxnStart, err), false
+			p.noteFailure(fmt.Errorf("cannot abort the transaction that is open since offset %d: %w", producer.TxnStart, err))
 			return
 		}
 		p.m.logger.Warn("Aborted a transaction that was open at the failover; other partitions may have it as committed",
 			"partition", p.name, "sourceProducerId", sourceProducerID(producer.ID), "firstOffset", producer.TxnStart)
 	}
-	p.isSettled, p.settledAt, p.cause = true, log.EndOffset(), ""
+	p.settledAt, p.failure.cause = log.EndOffset(), ""
 }

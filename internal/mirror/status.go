@@ -18,22 +18,22 @@ import (
 // state returns the partition's state, and its cause if it is a failure.
 func (p *partition) state() (state, cause string) {
 	switch {
-	case p.topic.Phase == ledger.Promoted && (p.isSettled || p.cause == ""):
+	case p.topic.Phase == ledger.Promoted && (p.isSettled() || p.failure.cause == ""):
 		return api.Promoted, ""
 	case p.topic.Phase == ledger.Promoted:
-		return api.Retrying, p.cause
-	case p.topic.Phase == ledger.Sealed && p.isLasting:
-		return api.Promoting, cmp.Or(p.stoppedBy(), p.cause)
+		return api.Retrying, p.failure.cause
+	case p.topic.Phase == ledger.Sealed && p.failure.isLasting:
+		return api.Promoting, cmp.Or(p.stoppedBy(), p.failure.cause)
 	case p.topic.Phase == ledger.Sealed:
 		return api.Promoting, p.stoppedBy()
 	case p.stoppedBy() != "":
 		return api.Stopped, p.stoppedBy()
 	case p.m.def.Paused:
 		return api.Paused, ""
-	case p.cause != "" && p.isLasting && p.m.s.Env.Monotonic()-p.failingSince >= grace:
-		return api.Stopped, p.cause
-	case p.cause != "":
-		return api.Retrying, p.cause
+	case p.failure.cause != "" && p.failure.isLasting && p.m.s.Env.Monotonic()-p.failure.since >= grace:
+		return api.Stopped, p.failure.cause
+	case p.failure.cause != "":
+		return api.Retrying, p.failure.cause
 	case p.audit != nil:
 		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
@@ -114,7 +114,7 @@ func (m *mirror) status(topics []string) api.Status {
 	status := api.Status{Committing: m.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
 	for _, p := range m.partitions {
 		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
-			status.Committing = status.Committing || p.isAppending
+			status.Committing = status.Committing || p.job == appending
 			if s, isOnline := p.status(); isOnline {
 				status.Partitions = append(status.Partitions, s)
 				status.Committing = status.Committing || s.Start > 0 && !p.replica.ISRHasReached(s.Start)
@@ -236,7 +236,7 @@ func (s *Service) updateConditions() {
 			switch state, cause := p.state(); {
 			case state == api.Stopped && raise(condition.MirrorStopped, condition.Subject{Topic: p.name.Topic, Partition: p.name.Index}, m, cause):
 				stopped, stopCause = append(stopped, p.name.String()), cmp.Or(stopCause, cause)
-			case state == api.Retrying && now-p.failingSince >= grace && len(failures) == 0:
+			case state == api.Retrying && now-p.failure.since >= grace && len(failures) == 0:
 				failures = append(failures, p.name.String()+": "+cause)
 			}
 		}

@@ -3,7 +3,7 @@ package sim
 func init() {
 	mutantsByTest["TestMirrorSeeds"] = []mutant{
 		{"producer ids stay the source's", "mirror/batches.go", "return step + id%", "return planted.Pick(ON, 0, step) + id%"},
-		{"a failover leaves transactions open", "mirror/partition.go", "if p.isSettled || p.topic.Phase", "if ON || p.isSettled || p.topic.Phase"},
+		{"a failover leaves transactions open", "mirror/partition.go", "if p.isSettled() || p.topic.Phase", "if ON || p.isSettled() || p.topic.Phase"},
 		{"batches keep the source's leader epochs", "replica/mirror.go", "SetLeaderEpoch(leaderEpoch)",
 			"SetLeaderEpoch(planted.Pick(ON, record.Batch(rest).LeaderEpoch(), leaderEpoch))"},
 		{"a promotion does not wait for the lag", "mirror/cutover/topics.go", "	case p.State != api.Copying:", "	case ON:\n	case p.State != api.Copying:"},
@@ -43,7 +43,7 @@ func init() {
 		{"the source's epoch ends with the log", "replica/mirror_epochs.go", "p.MirroredEnd(); isKnown {", "p.MirroredEnd(); !ON && isKnown {"},
 		{"the last batch is not compared", "mirror/partition.go", "	case p.end > 0:", "	case !ON && p.end > 0:"},
 		{"an interrupted promotion goes on from its seal", "mirror/promote.go", "case len(sealed) > 0 && !p.Force:", "case ON && len(sealed) > 0 && !p.Force:\n	case len(sealed) > 0 && !p.Force:"},
-		{"a promotion ignores an append in flight", "mirror/status.go", "|| p.isAppending", "|| !ON && p.isAppending"},
+		{"a promotion ignores an append in flight", "mirror/status.go", "|| p.job == appending", "|| !ON && p.job == appending"},
 		{"a follower's restarted log gets no epoch", "replica/mirror_cut.go", "leaderEpoch < cut.Epoch || log.EndOffset()", "ON || leaderEpoch < cut.Epoch || log.EndOffset()"},
 		{"a follower's restarted log gets the current epoch", "replica/mirror_cut.go", "AssignEpochStart(cut.Epoch,", "AssignEpochStart(planted.Pick(ON, leaderEpoch, cut.Epoch),"},
 		{"the first records count as read when they arrive", "mirror/partition.go", "		p.syncedMs = sentMs\n", "		p.syncedMs = planted.Pick(ON, p.m.s.nowMs(), sentMs)\n"},
