@@ -118,6 +118,16 @@ func TestPromotionAfterARehearsal(t *testing.T) {
 	}
 }
 
+func TestPromotionAfterAForgottenRehearsalUnderLoad(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.promote(api.Promotion{Topics: onlyT, QuietMs: time.Hour.Milliseconds(), Accept: []api.Kind{api.KindProducers}})
+	r.produce(r.src, "t", "d=1")
+	r.staysRefused(api.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
+	r.deleteTopic(r.dst, "t")
+	r.promote(api.Promotion{})
+	r.must(r.sameRecords("t"))
+}
+
 func TestPromotionOfAPromotedMirrorNamesADeletedTopic(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.promote(api.Promotion{})

@@ -162,13 +162,14 @@ func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePart
 
 // comparePromoted checks a topic of an earlier wave or of a rehearsal.
 func (c *comparison) comparePromoted(t *Topic, copyAgain string) {
-	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, and copy those records yourself"
+	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and use --accept records"
 	switch {
 	case t.IsRecreated:
 		c.about(api.KindTopics, t.Name, "").block("save its records, and "+copyAgain,
 			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
 	case t.LeftBehind > 0:
-		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
+		// A rehearsal under load has to accept missing records, so that does not excuse them at the final promotion.
+		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted || !c.IsClosed, remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
 	default:
 		for i, at := range t.Source {
 			if at.HighWatermark < 0 {

@@ -13,7 +13,9 @@ type Credential struct {
 
 // Credentials lists the source's SCRAM users.
 func (c *Cluster) Credentials(m *Metadata, done func([]Credential, error)) {
-	ask(c, m.Addresses()[0], &protocol.DescribeUserScramCredentialsRequest{}, 0, func(resp *protocol.DescribeUserScramCredentialsResponse, err error) {
+	// Both no list and an empty one mean all users, but Kafka 4.4.0 never responds if it denies a request without a list.
+	req := &protocol.DescribeUserScramCredentialsRequest{Users: []protocol.DescribeUserScramCredentialsRequestUserName{}}
+	ask(c, m.Addresses()[0], req, 0, func(resp *protocol.DescribeUserScramCredentialsResponse, err error) {
 		if err != nil {
 			done(nil, err)
 			return

@@ -133,7 +133,9 @@ func (m *move) run(sourceAddress string, restartSource func()) {
 	restartSource()
 	m.write(10)
 	seen := m.consume(m.old.Bootstrap, 100)
-	m.mirror("promote", "--quiet-time", "1s", "--timeout", "1m")
+	if out := m.mirror("promote", "--quiet-time", "1s", "--timeout", "1m"); strings.Contains(out, "not compared: source broker") {
+		t.Error("the source has not responded to a request of the comparison")
+	}
 	m.mirror(append([]string{"verify"}, m.sourceFlags...)...)
 	m.mirror("describe")
 	m.mirror("delete")
