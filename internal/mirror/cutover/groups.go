@@ -196,7 +196,7 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	case moved:
 		about.warn("if that was only a test, run "+reset, "%s, since its consumers have read on at the destination%s", both, more)
 	case redelivered:
-		c.about(api.KindRedelivery, o.Topic, g.ID).block("let its consumers finish the earlier records at the source, or use --accept redelivery",
+		c.about(api.KindRedelivery, o.Topic, g.ID).block("let its consumers finish all records at the source, or use --accept redelivery",
 			"share group %q has processed %d records of %s beyond its start offset %d, and would get them again%s", g.ID, t.want, name, o.Source, more)
 	case beyondEnd:
 		about.warn("it continues after that record", "group %q has committed offset %d of %s, beyond the last record%s", g.ID, o.Source, name, more)

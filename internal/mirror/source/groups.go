@@ -163,7 +163,7 @@ func (c *Cluster) Commits(m *Metadata, groups []Group, stable bool, isWanted fun
 					r.results[id] = Commits{Err: fmt.Errorf("cannot read the offsets of group %q at the source: %w", id, result.Err)}
 				}
 			}
-			done(r.results)
+			r.advanceFinished(m, shares, func() { done(r.results) })
 		})
 	})
 }
