@@ -326,7 +326,7 @@ func (s *Service) checkBrokers(epochs map[int32]int64, done func(error)) {
 	brokers := slices.Collect(s.img.Cluster.Brokers())
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
 		b := brokers[i]
-		if epochs[b.ID] = b.Epoch; b.Fenced {
+		if epochs[b.ID] = b.Epoch; b.Fenced && b.ID != s.Config.NodeID { // just after a start, the image can still show this one as fenced
 			next(invalid("broker %d is down, so it is unknown whether it can enforce a mirror; start or unregister it", b.ID))
 			return
 		}
