@@ -31,10 +31,20 @@ func BenchmarkBackup(b *testing.B) {
 	store := " --store s3://" + bucket + "/backup --store-config " + storeFile
 	run := func(line string) (peakMiB float64) {
 		cmd := exec.CommandContext(b.Context(), servertest.Binary(b), strings.Fields(line)...)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			b.Fatalf("%s: %v\n%s", line, err, out)
+		var out bytes.Buffer
+		cmd.Stdout, cmd.Stderr = &out, &out
+		c.must(cmd.Start())
+		exited := make(chan error, 1)
+		go func() { exited <- cmd.Wait() }()
+		for tick := time.Tick(10 * time.Millisecond); len(exited) == 0; <-tick { // a child's rusage includes its parent's peak
+			if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)); bytes.Contains(status, []byte("VmHWM")) {
+				peakMiB = c.number(status, `VmHWM:\s+(\d+)`) / 1024
+			}
 		}
-		return float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss) / 1024
+		if err := <-exited; err != nil {
+			b.Fatalf("%s: %v\n%s", line, err, &out)
+		}
+		return peakMiB
 	}
 	measure := func(name string, fn func()) {
 		syscall.Sync()
