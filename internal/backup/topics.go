@@ -71,6 +71,11 @@ func (r *round) readTopics() (err error) {
 	if err := r.checkFirstRound(); err != nil {
 		return err
 	}
+	for _, required := range r.Required {
+		if !slices.ContainsFunc(namesOf(r.topics), required.MatchString) && r.isNew("pattern "+required.String()) {
+			r.logger.Warn("A part of --topics matches no topic; check it, and that the user has Describe on the topic", "part", required.String())
+		}
+	}
 	for topics := range slices.Chunk(r.topics, topicsPerRequest) {
 		r.readSettings(topics)
 	}
@@ -103,6 +108,7 @@ func (r *round) dropDeletedTopics() error {
 	var suspects []string
 	for _, name := range state.Topics.Keys() {
 		if at := r.metadata.Topics[name]; !r.Topics.MatchString(name) {
+			r.logger.Warn("The backup drops a topic that --topics no longer matches, and lists it as deleted; earlier checkpoints still have it", "topic", name)
 			r.dropTopic(name)
 		} else if at == nil || topicID(name, at) != state.Topics[name].ID {
 			suspects = append(suspects, name)

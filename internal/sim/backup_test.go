@@ -163,6 +163,27 @@ func TestBackupNamesDamagedObjects(t *testing.T) {
 	}
 }
 
+func TestBackupRestoreRemembersAcceptedDamage(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	key := r.objects(archive.DataPrefix)[0]
+	r.produce(r.src, "t", "d=1")
+	r.backUp()
+	delete(r.Bucket().Objects, key)
+	o := r.restoring(0, "", "t")
+	o.AcceptDamage = true
+	interrupted := r.launchRestore(o, new(*restore.Plan))
+	r.RunUntil(time.Minute, func() bool {
+		_, p, err := leaderReplica(r.dst, "t", 0)
+		return err == nil && p != nil && p.Log() != nil && p.Log().EndOffset() > 0
+	})
+	interrupted.kill()
+	_, err := r.restore(r.restoring(0, "", "t"))
+	r.refused(err, "may lack records")
+	plan, err := r.restore(o)
+	r.must(err)
+	r.expect(strings.Contains(strings.Join(plan.Losses, " "), "an earlier run"), "the restore reports the losses %q", plan.Losses)
+}
+
 func TestBackupRefusesBadInput(t *testing.T) {
 	r, at := newBackedUpTopic(t)
 	r.must(r.dst.createTopic("t", 1, 1))

@@ -113,6 +113,12 @@ func (o *Options) checkTopics(p *Plan, c *archive.Checkpoint) error {
 	if len(p.Topics) == 0 {
 		return fmt.Errorf("no topic matches --topics in the checkpoint of %s%s", archive.FormatTime(c.TimeMs), cmp.Or(o.hintAtDeleted(c), "; ottla backup list shows the topics"))
 	}
+	for _, required := range o.Required {
+		if !slices.ContainsFunc(p.Topics, func(t *Topic) bool { return required.MatchString(t.StoredName) }) {
+			part := Options{Topics: required}
+			return fmt.Errorf("a part of --topics, %s, matches no topic in the checkpoint of %s%s", required, archive.FormatTime(c.TimeMs), part.hintAtDeleted(c))
+		}
+	}
 	if len(p.Topics) > maxTopics {
 		return fmt.Errorf("%d topics match, and one restore takes up to %d; narrow --topics, and give each run the same --at", len(p.Topics), maxTopics)
 	}

@@ -28,6 +28,9 @@ const (
 	// connections is the number of fetches that each broker has in flight.
 	connections              = 4
 	firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
+	// Both group patterns match every group. The mirror's definition is all that outlives a run, so the
+	// second tells later runs that the topics may have gaps.
+	allGroups, allGroupsAfterDamage = ".*", ".*|damage accepted"
 )
 
 // Options describe a restore.
@@ -40,8 +43,10 @@ type Options struct {
 	AtMs   int64
 	AtText string
 	Topics *regexp.Regexp
-	Groups *regexp.Regexp
-	Rename map[string]string
+	// Required are the alternatives of Topics, each of which must match some topic.
+	Required []*regexp.Regexp
+	Groups   *regexp.Regexp
+	Rename   map[string]string
 	// IsWholeCluster also restores the group settings and the ACLs that name no restored topic.
 	IsWholeCluster          bool
 	ACLs, Quotas            bool
@@ -149,7 +154,23 @@ func (r *run) prepare() error {
 		return err
 	}
 	r.plan.IsResumed, r.mirror = isResumed, r.mirrorPrefix()+strconv.FormatInt(c.Number, 10)
+	if err := r.checkEarlierDamage(mirrors); err != nil {
+		return err
+	}
 	return r.checkNames(existing, mirrors)
+}
+
+// checkEarlierDamage keeps a run from passing for complete after an earlier one has skipped lost records.
+func (r *run) checkEarlierDamage(mirrors []api.Mirror) error {
+	if !slices.ContainsFunc(mirrors, func(m api.Mirror) bool { return m.Name == r.mirror && m.GroupPattern == allGroupsAfterDamage }) {
+		return nil
+	}
+	if !r.AcceptDamage {
+		return fmt.Errorf("an earlier run of this restore had --accept damage, so its topics may lack records; repeat that flag, "+
+			"or delete the topics and run ottla mirror delete --mirror %s", r.mirror)
+	}
+	r.plan.Losses = append(r.plan.Losses, "any damaged records that an earlier run has skipped; ottla backup verify names them")
+	return nil
 }
 
 // unfinished returns the checkpoint of an earlier run with the same options, or nil.
@@ -244,8 +265,11 @@ func (r *run) define(dryRun bool) error {
 		client["security.protocol"], client["ssl.truststore.type"], client["ssl.truststore.certificates"] = "SASL_SSL", "PEM", r.TLS.AuthorityPEM
 	}
 	op, spec := protocol.MirrorAlter, api.Spec{
-		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, Groups: new(".*"),
+		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, Groups: new(allGroups),
 		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun,
+	}
+	if r.AcceptDamage {
+		spec.Groups = new(allGroupsAfterDamage)
 	}
 	if !r.plan.IsResumed {
 		op, spec.Topics = protocol.MirrorCreate, new(".*")

@@ -146,6 +146,20 @@ func (s *session) pattern(flag string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?s:" + expression + ")$") // a group id may have a line break
 }
 
+// alternatives returns the parts of a valid --topics of the form a|b, or nil if it has another form.
+func (s *session) alternatives() (parts []*regexp.Regexp) {
+	expression := command.Text(s.cmd, "topics")
+	if !strings.Contains(expression, "|") || strings.ContainsAny(expression, "([") {
+		return nil
+	}
+	for part := range strings.SplitSeq(expression, "|") {
+		if compiled, err := regexp.Compile("^" + part + "$"); err == nil && part != "" {
+			parts = append(parts, compiled)
+		}
+	}
+	return parts
+}
+
 var days = regexp.MustCompile(`^(\d{1,4})d(.*)$`)
 
 // parseDuration is time.ParseDuration with days in front, and without a sign.

@@ -45,7 +45,7 @@ exit code 0 means that it has restored all that it has listed. After an interrup
 	f.String("advertise", "", "the `host:port` at which every broker reaches that port, if it is another")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, the default, is no limit")
 	f.String("timeout", "5m", "give up after this `duration` without progress; 5m by default")
-	f.Bool("dry-run", false, "run all checks and show the plan, but change nothing")
+	f.Bool("dry-run", false, "check the plan and show it, but read no records and change nothing")
 	return cmd
 }
 
@@ -53,6 +53,7 @@ func (s *session) restoreOptions() (o restore.Options, _ error) {
 	f := s.cmd.Flags()
 	var errs [7]error
 	o.Store, o.AtText, o.IsWholeCluster = s.store, command.Text(s.cmd, "at"), !f.Changed("topics")
+	o.Required = s.alternatives()
 	o.ACLs, _ = f.GetBool("acls")
 	o.Quotas, _ = f.GetBool("quotas")
 	o.DryRun, _ = f.GetBool("dry-run")

@@ -27,12 +27,12 @@ first checkpoint fails, or if another backup writes to the store. It never delet
 	f.String("full-copy-interval", "7d", "copy a compacted partition anew after this `duration`, so that its history can expire; 7d by default")
 	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
 	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
-	f.Bool("once", false, "exit at the first checkpoint that has everything")
+	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
 	return cmd
 }
 
 func (s *session) run() error {
-	o := backup.Options{Store: s.store}
+	o := backup.Options{Store: s.store, Required: s.alternatives()}
 	var errs [5]error
 	o.Topics, errs[0] = s.pattern("topics")
 	o.Groups, errs[1] = s.pattern("groups")

@@ -80,7 +80,7 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 		for _, problem := range result.Problems {
 			s.printf("%s", problem)
 		}
-		if err == nil && result.Partitions == 0 {
+		if err == nil && result.Partitions+len(result.Problems) == 0 {
 			err = fmt.Errorf("the cluster has none of the checkpoint's topics that --topics selects")
 		} else if err == nil {
 			s.printf("Compared %d records in %d partitions of the checkpoint of %s.", result.Records, result.Partitions, archive.FormatTime(checkpoint.TimeMs))
