@@ -3,15 +3,15 @@ package sim
 func init() {
 	mutantsByTest["TestBackupSeeds"] = []mutant{
 		{"a restore aborts every open transaction", "backup/cut/cut.go", "		case last.HasOwnEpoch:\n", "		case ON:\n		case last.HasOwnEpoch:\n"},
-		{"a late commit marker stays", "backup/cut/cut.go", "case last == nil || last.Epoch < m.Epoch:", "case !ON && (last == nil || last.Epoch < m.Epoch):"},
 		{"a missed tombstone goes unnoticed", "backup/cursor.go", "if k.mayHaveMissedDeletions() {", "if !ON && k.mayHaveMissedDeletions() {"},
 		{"an expiry removes old records that are still needed", "backup/upkeep/expire.go", "isKept && p.To > start {", "!ON && isKept && p.To > start {"},
-		{"an expiry removes a base", "backup/upkeep/expire.go", "isNeeded := number == kept.Base", "isNeeded := !ON && number == kept.Base"},
 		{"a copy that is behind passes for whole", "backup/partition.go", "	case p.err != nil:\n", "	case ON:\n	case p.err != nil:\n"},
 	}
 	mutantsByTest["TestBackup[^S].*"] = []mutant{
+		{"a late commit marker stays", "backup/cut/cut.go", "case last == nil || last.Epoch < m.Epoch:", "case !ON && (last == nil || last.Epoch < m.Epoch):"},
 		{"a truncation goes unnoticed", "backup/partition.go", "isOlder || p.isTruncated ||", "isOlder || !ON && p.isTruncated ||"},
 		{"a writer that has slept is not fenced", "backup/writer.go", "case err != nil || highest == w.highest:", "case ON || err != nil || highest == w.highest:"},
+		{"an expiry removes a base", "backup/upkeep/expire.go", "isNeeded := number == kept.Base", "isNeeded := !ON && number == kept.Base"},
 		{"an expiry ignores holds", "backup/upkeep/expire.go", "if h.UntilMs < ", "if ON || h.UntilMs < "},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -26,13 +27,7 @@ func TestBackupSeeds(t *testing.T) {
 			if seed%4 == 0 {
 				dst = Layout{Controllers: 1, Brokers: 3}
 			}
-			r := newBackupRun(t, uint64(seed), Layout{Controllers: 1, Brokers: 3, Settings: fastCleaner}, dst)
-			s := &backupSeed{backupRun: r, source: &workloadRun{Cluster: r.src}, histories: map[uuid.UUID]*logHistory{}}
-			defer func() {
-				for _, stop := range s.source.stops {
-					stop()
-				}
-			}()
+			s := newBackupSeed(t, uint64(seed), dst)
 			s.start()
 			for range 10 {
 				s.step()
@@ -41,6 +36,32 @@ func TestBackupSeeds(t *testing.T) {
 			s.checkEveryCheckpoint()
 		})
 	}
+}
+
+// An uneven network spreads a transaction's markers and the readings of a checkpoint, so that they overlap.
+func TestBackupKeepsTransactionsWhole(t *testing.T) {
+	s := newBackupSeed(t, 1, oneNode())
+	s.start()
+	s.writer.kill()
+	s.options.Interval, s.Bucket().Latency = 100*time.Millisecond, time.Millisecond
+	s.writer = s.launchBackup(false /* once */)
+	s.SetNetworkFaults(envsim.NetworkFaults{MaxLatency: time.Millisecond, Late: 0.2, LateBy: 60 * time.Millisecond})
+	s.RunFor(30 * time.Second)
+	s.writer.kill()
+	s.SetNetworkFaults(envsim.NetworkFaults{MaxLatency: time.Millisecond})
+	s.stop()
+	s.checkEveryCheckpoint()
+}
+
+func newBackupSeed(t *testing.T, seed uint64, dst Layout) *backupSeed {
+	r := newBackupRun(t, seed, Layout{Controllers: 1, Brokers: 3, Settings: fastCleaner}, dst)
+	s := &backupSeed{backupRun: r, source: &workloadRun{Cluster: r.src}, histories: map[uuid.UUID]*logHistory{}}
+	t.Cleanup(func() {
+		for _, stop := range s.source.stops {
+			stop()
+		}
+	})
+	return s
 }
 
 type backupSeed struct {

@@ -97,6 +97,15 @@ func TestBackupExpiryKeepsOldKeys(t *testing.T) {
 	}
 }
 
+func TestBackupExpiryKeepsABaseWithoutRecords(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	writer := r.launchBackup(false /* once */)
+	r.RunFor(7 * time.Second)
+	writer.kill()
+	r.must(r.finish(r.launchExpiry(r.nowMs())))
+	r.expectRestored(r.restoring(0, "", "t"), "0:a=1 1:b=1 2:c=1")
+}
+
 func TestBackupExpiryLeavesWhatAnInterruptedRestoreNeeds(t *testing.T) {
 	r, first := newBackedUpTopic(t)
 	var plan *restore.Plan
@@ -116,10 +125,14 @@ func TestBackupFencesASecondWriter(t *testing.T) {
 	r.RunFor(time.Second)
 	first.machine.Freeze()
 	second := r.launchBackup(false /* once */)
-	r.idle(10 * time.Second)
-	r.must(r.finish(r.launchExpiry(r.nowMs()))) // frees the number that the first would write next
+	r.RunFor(10 * time.Second)
+	r.expect(!second.isDone, "the second writer has ended with %v", second.err)
+	second.kill()
+	r.must(r.finish(r.launchExpiry(r.backUp()))) // frees the number that the first would write next
+	stored := r.objects(archive.CheckpointPrefix)
 	first.machine.Thaw()
-	r.expect(errors.Is(r.finish(first), backup.ErrFenced) && !second.isDone, "the writers have ended with %v and %v", first.err, second.err)
+	r.expect(errors.Is(r.finish(first), backup.ErrFenced), "the first writer has ended with %v", first.err)
+	r.expect(slices.Equal(r.objects(archive.CheckpointPrefix), stored), "the first writer has stored a checkpoint")
 	r.expect(r.verify() == "", "the verification fails")
 }
 
