@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -118,7 +117,7 @@ func (s *session) cluster() (c cluster, err error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(properties)) {
 		layer, _, _ := strings.Cut(key, ".")
-		if !slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) && key != "client.id" && settingName.MatchString(key) {
+		if !slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) && key != "client.id" && admin.IsSettingName(key) {
 			fmt.Fprintf(s.Err, "Warning: %s in --command-config has no effect; a backup uses only TLS, SASL and client.id.\n", key)
 		}
 	}
@@ -130,9 +129,6 @@ func (s *session) cluster() (c cluster, err error) {
 	c.dialer, c.clientID = rpc.Dialer{Security: client, AnyRelease: true}, cmp.Or(properties["client.id"], "ottla-backup")
 	return c, nil
 }
-
-// settingName matches the keys that are safe to print. Any other may be a piece of a secret.
-var settingName = regexp.MustCompile(`^(acks|retries|[a-z]+(\.[a-z]+)+)$`)
 
 // pattern returns a flag's expression, which must match a whole name.
 func (s *session) pattern(flag string) (*regexp.Regexp, error) {
@@ -213,16 +209,7 @@ func (s *session) throttle() (int64, error) {
 
 // printf prints a line, in which names of the cluster cannot control the terminal.
 func (s *session) printf(format string, args ...any) {
-	fmt.Fprintln(s.Out, printable(fmt.Sprintf(format, args...)))
-}
-
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
+	fmt.Fprintln(s.Out, command.Printable(fmt.Sprintf(format, args...)))
 }
 
 func size(bytes int64) string {

@@ -176,7 +176,7 @@ func (s *session) printListing(l listing) error {
 		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tNOTE")
 	}
 	for _, c := range l.Checkpoints {
-		fmt.Fprintf(table, "%d\t%s\t%s\n", c.Number, cmp.Or(c.Time, "-"), printable(cmp.Or(c.Damage, strings.Join(c.Incomplete, " "), "-")))
+		fmt.Fprintf(table, "%d\t%s\t%s\n", c.Number, cmp.Or(c.Time, "-"), command.Printable(cmp.Or(c.Damage, strings.Join(c.Incomplete, " "), "-")))
 	}
 	for _, t := range l.Topics {
 		var notes []string
@@ -189,7 +189,7 @@ func (s *session) printListing(l listing) error {
 		if t.Missed != "" {
 			notes = append(notes, "missed "+t.Missed)
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"), printable(cmp.Or(strings.Join(notes, "; "), "-")))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", command.Printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"), command.Printable(cmp.Or(strings.Join(notes, "; "), "-")))
 	}
 	return table.Flush()
 }

@@ -152,7 +152,7 @@ func (s *session) restore() error {
 		if bar.Set("Offsets restored", offsets, total); (bar == nil || offsets >= total) && len(waiting) > 0 && time.Since(lastLine) >= plainProgress {
 			lastLine = time.Now()
 			bar.Clear()
-			fmt.Fprintf(s.Err, "Restored %d of %d offsets. Waiting for: %s\n", offsets, total, printable(waiting[0]))
+			fmt.Fprintf(s.Err, "Restored %d of %d offsets. Waiting for: %s\n", offsets, total, command.Printable(waiting[0]))
 		}
 	}
 	var plan *restore.Plan

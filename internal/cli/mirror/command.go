@@ -140,7 +140,7 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	}
 	r.printACLs(plan.ACLs, spec.DryRun)
 	fmt.Fprintf(r.Out, "%s mirror %s of cluster %s. New topics: %d, with %d partitions. Matching groups: %d.\n",
-		verb, r.mirror, printable(plan.ClusterID), len(plan.Topics), partitions, len(plan.Groups))
+		verb, r.mirror, command.Printable(plan.ClusterID), len(plan.Topics), partitions, len(plan.Groups))
 	return nil
 }
 

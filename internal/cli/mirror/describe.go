@@ -8,7 +8,6 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +26,7 @@ func newList(s *command.Streams) *cobra.Command {
 		fmt.Fprintln(table, "MIRROR\tSTATE\tTOPICS\tLAG\tLAG-TIME\tPROBLEMS\tSOURCE")
 		for _, m := range mirrors {
 			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics), number(totalLag(m)), duration(longestLagMs(m)),
-				len(m.Problems), printable(strings.Join(m.Source, ",")))
+				len(m.Problems), command.Printable(strings.Join(m.Source, ",")))
 		}
 		return table.Flush()
 	})
@@ -96,7 +95,7 @@ func (r *run) print(m api.Mirror) error {
 		topics += " except " + m.ExcludePattern
 	}
 	fmt.Fprintf(r.Out, "Mirror:    %s\nState:     %s\nSource:    %s (cluster %s)\nTopics:    %s\nGroups:    %s\nThrottle:  %s\n",
-		m.Name, m.State, printable(strings.Join(m.Source, ",")), printable(m.ClusterID), printable(topics), printable(m.GroupPattern), throttle)
+		m.Name, m.State, command.Printable(strings.Join(m.Source, ",")), command.Printable(m.ClusterID), command.Printable(topics), command.Printable(m.GroupPattern), throttle)
 	if m.CopiesACLs {
 		fmt.Fprintf(r.Out, "ACLs:      copied, %d entries here\n", m.CopiedACLs)
 	} else {
@@ -106,14 +105,14 @@ func (r *run) print(m api.Mirror) error {
 		fmt.Fprintf(r.Out, "Tiering:   local retention %v\n", time.Duration(m.LocalRetentionMs)*time.Millisecond)
 	}
 	for _, problem := range m.Problems {
-		fmt.Fprintf(r.Out, "Problem:   %s\n", printable(problem))
+		fmt.Fprintf(r.Out, "Problem:   %s\n", command.Printable(problem))
 	}
 	table := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "\nPARTITION\tSTATE\tLEADER\tOFFSET\tSOURCE-OFFSET\tLAG\tLAG-TIME\tCAUSE")
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name(), p.State, number(int64(p.Leader)),
-				number(p.HighWatermark), number(p.SourceEnd), number(p.Lag), duration(p.LagMs), printable(p.Cause))
+				number(p.HighWatermark), number(p.SourceEnd), number(p.Lag), duration(p.LagMs), command.Printable(p.Cause))
 		}
 	}
 	return table.Flush()
@@ -123,7 +122,7 @@ func (r *run) print(m api.Mirror) error {
 func (r *run) printACLs(acls *api.PlannedACLs, isListed bool) {
 	list := func(label string, first []string, total int) {
 		for _, text := range first {
-			fmt.Fprintf(r.Out, "%s: %s\n", label, printable(text))
+			fmt.Fprintf(r.Out, "%s: %s\n", label, command.Printable(text))
 		}
 		if total > len(first) {
 			fmt.Fprintf(r.Out, "%s: %d more\n", label, total-len(first))
@@ -151,14 +150,4 @@ func duration(ms int64) string {
 		return "-"
 	}
 	return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
-}
-
-// printable keeps a source's text from controlling the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
 }

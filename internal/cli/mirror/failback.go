@@ -3,6 +3,7 @@ package mirror
 import (
 	"fmt"
 
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 )
 
@@ -12,7 +13,7 @@ func (r *run) reportCuts(cuts []api.PlannedCut, dryRun bool) {
 	var unmirrored int64
 	var setsAside bool
 	for _, c := range cuts {
-		name, from := fmt.Sprintf("%s-%d", printable(c.Topic), c.Partition), max(c.Common, c.Start)
+		name, from := fmt.Sprintf("%s-%d", command.Printable(c.Topic), c.Partition), max(c.Common, c.Start)
 		kept := "keeps no record"
 		if c.Start < c.Common && !c.Whole {
 			kept = fmt.Sprintf("keeps offsets %d to %d", c.Start, c.Common-1)

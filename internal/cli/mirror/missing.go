@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 )
 
@@ -49,15 +50,15 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 		switch {
 		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !included.MatchString(name) || excluded.MatchString(name)):
 		case !exists && isHere[name]:
-			lines = append(lines, printable(name)+" exists in both clusters, and is not part of the mirror.\n")
+			lines = append(lines, command.Printable(name)+" exists in both clusters, and is not part of the mirror.\n")
 		case !exists && areAllPromoted:
 			different += missing
-			lines = append(lines, printable(name)+" differs: only the source has it. If you have deleted it here, name the other topics with --topic.\n")
+			lines = append(lines, command.Printable(name)+" differs: only the source has it. If you have deleted it here, name the other topics with --topic.\n")
 		case t.IsPromoted:
 			different += missing
-			lines = append(lines, fmt.Sprintf("%s differs: the source has %d partitions, and the mirror %d.\n", printable(name), len(theirs.Partitions), len(t.Partitions)))
+			lines = append(lines, fmt.Sprintf("%s differs: the source has %d partitions, and the mirror %d.\n", command.Printable(name), len(theirs.Partitions), len(t.Partitions)))
 		default:
-			lines = append(lines, fmt.Sprintf("%s has %d partitions at the source that are not copied yet.\n", printable(name), missing))
+			lines = append(lines, fmt.Sprintf("%s has %d partitions at the source that are not copied yet.\n", command.Printable(name), missing))
 		}
 	}
 	slices.Sort(lines)

@@ -73,7 +73,7 @@ func (r *run) printFindings(findings []api.Finding, label string) {
 		for ; n < len(findings) && findings[n].Kind == first.Kind && findings[n].Blocks == first.Blocks; n++ {
 			// Every deletion of records is announced.
 			if n < shownFindings || first.Kind == api.KindRetention {
-				fmt.Fprintf(r.Out, "%s: %s\n", prefix, printable(findings[n].String()))
+				fmt.Fprintf(r.Out, "%s: %s\n", prefix, command.Printable(findings[n].String()))
 			}
 		}
 		if n > shownFindings && first.Kind != api.KindRetention {

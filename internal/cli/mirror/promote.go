@@ -146,7 +146,7 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 		bar.Set("Offsets copied", mostLag-p.Lag, mostLag)
 		if bar == nil && len(p.Waiting) > 0 && time.Since(lastLine) >= plainProgress {
 			lastLine = time.Now()
-			fmt.Fprintf(r.Err, "Waiting, with a lag of %d: %s\n", p.Lag, printable(p.Waiting[0]))
+			fmt.Fprintf(r.Err, "Waiting, with a lag of %d: %s\n", p.Lag, command.Printable(p.Waiting[0]))
 		}
 		select {
 		case <-ctx.Done():
@@ -163,7 +163,7 @@ func (r *run) reportTimeout(p api.Progress, timeout time.Duration) error {
 		reasons = append(append(reasons[:shownReasons/2:shownReasons/2], fmt.Sprintf("(%d more)", n-shownReasons)), reasons[n-shownReasons/2:]...)
 	}
 	for _, reason := range reasons {
-		fmt.Fprintf(r.Err, "  %s\n", printable(reason))
+		fmt.Fprintf(r.Err, "  %s\n", command.Printable(reason))
 	}
 	if r.cmd.Flags().Lookup("accept") == nil {
 		return fmt.Errorf("gave up after %v, and the topics are still read-only; remove these causes and run the command again", timeout)
@@ -191,7 +191,7 @@ func (r *run) reportPromoted(p api.Progress) {
 			fmt.Fprintf(r.Out, "%s ends at offset %d, and may lack the records of the last %s.\n", part.Name(), part.End, duration(part.LagMs))
 		}
 		if part.Cause != "" && part.End >= 0 {
-			fmt.Fprintf(r.Out, "%s had stopped: %s.\n", part.Name(), printable(part.Cause))
+			fmt.Fprintf(r.Out, "%s had stopped: %s.\n", part.Name(), command.Printable(part.Cause))
 		}
 		for _, t := range part.Open {
 			isTorn = true
@@ -210,6 +210,6 @@ func (r *run) reportPromoted(p api.Progress) {
 
 func (r *run) printNotes(notes []string) {
 	for _, note := range notes {
-		fmt.Fprintln(r.Out, printable(note))
+		fmt.Fprintln(r.Out, command.Printable(note))
 	}
 }

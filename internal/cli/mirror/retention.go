@@ -38,10 +38,10 @@ func (r *run) applyRetention(ctx context.Context) (err error) {
 		fmt.Fprintln(r.Out, "No topic is waiting for its retention.")
 	}
 	for _, t := range topics {
-		settings, deletes := printable(cutover.Assignments(t.Settings)), cmp.Or(t.Deletes, "nothing")
+		settings, deletes := command.Printable(cutover.Assignments(t.Settings)), cmp.Or(t.Deletes, "nothing")
 		switch {
 		case t.Failure != "":
-			fmt.Fprintf(r.Out, "Topic %s cannot get %s: %s.\n", t.Topic, settings, printable(t.Failure))
+			fmt.Fprintf(r.Out, "Topic %s cannot get %s: %s.\n", t.Topic, settings, command.Printable(t.Failure))
 			err = command.Exit(1)
 		case t.Skipped != "":
 			fmt.Fprintf(r.Out, "Topic %s keeps an unlimited retention: %s.\n", t.Topic, t.Skipped)

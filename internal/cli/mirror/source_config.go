@@ -15,10 +15,6 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/api"
 )
 
-// settingName matches the keys that are safe to print. Any other may be a piece of a password or of a
-// private key, from a value whose line lacks its backslash.
-var settingName = regexp.MustCompile(`^(acks|retries|[a-z]+(\.[a-z]+)+)$`)
-
 // readSourceConfig returns the settings of --source-config that a mirror uses, and warns of the others.
 func readSourceConfig(file string, warnings io.Writer) (map[string]string, error) {
 	const uses = "a mirror uses only TLS, SASL, config providers and client.id"
@@ -42,7 +38,7 @@ func readSourceConfig(file string, warnings io.Writer) (map[string]string, error
 			}
 			continue
 		case strings.HasPrefix(key, "config.providers"): // they have done their work
-		case settingName.MatchString(key):
+		case admin.IsSettingName(key):
 			fmt.Fprintf(warnings, "Warning: %q in --source-config has no effect; %s.\n", key, uses)
 		default:
 			strays++

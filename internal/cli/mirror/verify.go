@@ -90,7 +90,7 @@ func (r *run) verify(ctx context.Context) error {
 				if failed++; errors.Is(err, kerr.TopicAuthorizationFailed) {
 					err = errors.New("verify needs Read and DescribeConfigs on the topic here, and Read at the source")
 				}
-				fmt.Fprintf(r.Out, "%s was not compared: %s.\n", p.Name(), printable(err.Error()))
+				fmt.Fprintf(r.Out, "%s was not compared: %s.\n", p.Name(), command.Printable(err.Error()))
 			default:
 				if equal++; c.lag > 0 {
 					fmt.Fprintf(r.Out, "%s is equal as far as it goes, and %d offsets behind.\n", p.Name(), c.lag)
@@ -124,7 +124,7 @@ func (r *run) dialSource(ctx context.Context, m api.Mirror) (*admin.Client, erro
 	}
 	metadata, err := metadataOf(ctx, source)
 	if err == nil && *cmp.Or(metadata.ClusterID, new("")) != m.ClusterID {
-		err = fmt.Errorf("it is not cluster %s", printable(m.ClusterID))
+		err = fmt.Errorf("it is not cluster %s", command.Printable(m.ClusterID))
 	}
 	if err != nil {
 		source.Close()

@@ -198,7 +198,7 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 		case err == nil:
 			c.known, c.knownID, conn.isIdentified = m.Addresses(), m.ClusterID, true
 			if !slices.Contains(c.known, conn.addr) { // a second connection to some broker, which may allow only a few
-				conn.hangUpIfIdle()
+				conn.closeIfIdle()
 			}
 			done(m, nil)
 			return

@@ -43,7 +43,7 @@ func (conn *connection) close() {
 	conn.client, conn.isUp = nil, false
 }
 
-func (conn *connection) hangUpIfIdle() {
+func (conn *connection) closeIfIdle() {
 	if conn.inFlight == 0 {
 		conn.close()
 	}
