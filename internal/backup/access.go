@@ -32,7 +32,7 @@ func (r *round) isRead(section archive.Section, err error) bool {
 	case isRefusal(err):
 		r.checkpoint.Stale[section] = errNoClusterAccess.Error()
 	default:
-		r.checkpoint.Stale[section] = fmt.Sprintf("cannot read the %s: %v", section, err)
+		r.checkpoint.Stale[section] = fmt.Sprintf("cannot read the %s: %v", section, source.ForBackup(err))
 	}
 	return false
 }

@@ -63,6 +63,7 @@ func (k *cursor) onFetched(d *protocol.FetchResponsePartitionData) bool {
 		k.fail(fmt.Errorf("broker %s responds to a fetch with %s", k.leader.Addr, kerr.Name(d.ErrorCode)))
 		return false
 	}
+	d.Records = source.WithoutBatchesBelow(d.Records, k.copy.End)
 	batches, hasGap, err := wholeBatches(d.Records, k.copy.End, k.limit(), k.topic.IsCompacted())
 	if err == nil && hasGap {
 		if k.mayHaveMissedDeletions() {
@@ -153,7 +154,10 @@ func (k *cursor) store(batches []byte) error {
 		if err != nil {
 			return err
 		}
-		if c.Open, c.End, c.LastEpoch = open, b.NextOffset(), b.LeaderEpoch(); marker != nil && k.isCurrent() {
+		if b.IsLegacy() || !source.IsFiller(b) {
+			c.LastEpoch, c.MaxTimestamp = b.LeaderEpoch(), max(c.MaxTimestamp, b.MaxTimestamp())
+		}
+		if c.Open, c.End = open, b.NextOffset(); marker != nil && k.isCurrent() {
 			markers = append(markers, *marker)
 		}
 	}

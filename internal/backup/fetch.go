@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -148,6 +149,9 @@ func (c *copier) onResponse(f *fetch) {
 			passed = append(passed, k)
 		}
 	}
+	if len(served) == 0 && f.resp.ThrottleTimeMs == 0 {
+		c.fillHidden(f.addr, passed)
+	}
 	c.enqueue(passed) // a broker fills its response from the front
 	c.enqueue(served)
 	now, pause := c.task.Env.Monotonic(), time.Duration(f.resp.ThrottleTimeMs)*time.Millisecond
@@ -156,5 +160,27 @@ func (c *copier) onResponse(f *fetch) {
 	}
 	if c.notBefore = max(c.notBefore, now+pause); c.Throttle > 0 {
 		c.notBefore += time.Duration(float64(bytes) / float64(c.Throttle) * float64(time.Second))
+	}
+}
+
+// fillHidden stores a batch without records for the last offsets of partitions, if the cluster shows them to no consumer.
+func (c *copier) fillHidden(addr string, cursors []*cursor) {
+	var tails []source.Tail
+	for _, k := range cursors {
+		if k.wantsMore() && k.limit()-k.copy.End <= source.MaxHiddenOffsets {
+			tails = append(tails, source.Tail{Partition: k.name, LeaderEpoch: k.leader.Epoch, Offset: k.copy.End, LastTimestamp: k.copy.MaxTimestamp})
+		}
+	}
+	if len(tails) == 0 {
+		return
+	}
+	type responses = map[source.Partition]*protocol.FetchResponsePartitionData
+	filled, _ := task.Await(c.task, func(done func(responses, error)) {
+		c.cluster.FillHidden(addr, tails, func(filled responses) { done(filled, nil) })
+	})
+	for _, k := range cursors {
+		if d := filled[k.name]; d != nil {
+			k.onFetched(d)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,8 +27,8 @@ func (r *round) readOffsets() error {
 		}
 	}
 	r.listOffsets(source.Latest, func(p *partition, offset int64) { p.second = offset })
-	r.checkpoint.TimeMs = r.task.NowMs() + 1 // the clock rounds down
-	if err := r.confirmLeaders(); err != nil {
+	r.checkpoint.TimeMs = r.task.NowMs() + 1   // the clock rounds down
+	if err := r.confirmLeaders(); err != nil { // leaders.go
 		return err
 	}
 	for _, p := range r.working() {
@@ -80,37 +79,6 @@ func (r *round) findTruncations() {
 			p.isTruncated = end.Epoch != p.Current.LastEpoch || end.Offset < p.Current.End
 		} else {
 			p.err = fmt.Errorf("cannot compare its new leader's log with the copy: %w", err)
-		}
-	}
-}
-
-// confirmLeaders asks every broker for the metadata. The readings go by name and come from the leaders of
-// the first metadata, so they say nothing if a topic was re-created or a leader had been deposed. Any one
-// broker may be as late as that leader, but not the one that has taken over.
-func (r *round) confirmLeaders() (failure error) {
-	addresses, names, isConfirmed := r.metadata.Addresses(), namesOf(r.topics), false
-	task.Each(r.task, len(addresses), maxFetches, func(i int, done func(*source.Metadata, error)) {
-		r.cluster.MetadataAt(addresses[i], names, done)
-	}, func(_ int, later *source.Metadata, err error) bool {
-		if failure = cmp.Or(failure, err); err == nil {
-			isConfirmed = true
-			r.compareMetadata(later)
-		}
-		return true
-	})
-	if isConfirmed {
-		return nil
-	}
-	return fmt.Errorf("cannot read the cluster's metadata again: %w", failure)
-}
-
-func (r *round) compareMetadata(later *source.Metadata) {
-	for _, p := range r.partitions {
-		switch at := later.Topics[p.name.Topic]; {
-		case at == nil || at.Err != nil || topicID(p.name.Topic, at) != p.topic.ID:
-			p.err = cmp.Or(p.err, errors.New("the brokers do not agree that the topic exists"))
-		case later.Leader(p.name).Epoch > p.leader.Epoch || len(at.Leaders) > int(p.topic.Partitions):
-			p.err = cmp.Or(p.err, errors.New("its metadata changed during the checkpoint"))
 		}
 	}
 }

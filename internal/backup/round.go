@@ -38,6 +38,7 @@ type topic struct {
 	*archive.Topic
 	name     string
 	previous *archive.Topic // nil for a new topic
+	minISR   int            // 0 if the cluster does not tell
 	err      error          // the first cause for which the checkpoint lacks some of it
 }
 
@@ -99,7 +100,7 @@ func (r *round) decide() {
 		}
 	}
 	for _, t := range r.topics {
-		switch {
+		switch t.err = source.ForBackup(t.err); {
 		case t.err == nil:
 			t.FirstMs, t.Lacks, t.WholeMs = cmp.Or(t.FirstMs, c.TimeMs), "", 0
 		case t.previous != nil && t.previous.Lacks == "":

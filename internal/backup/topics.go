@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -108,8 +109,8 @@ func (r *round) dropDeletedTopics() error {
 	var suspects []string
 	for _, name := range state.Topics.Keys() {
 		if at := r.metadata.Topics[name]; !r.Topics.MatchString(name) {
-			r.logger.Warn("The backup drops a topic that --topics no longer matches, and lists it as deleted; earlier checkpoints still have it", "topic", name)
-			r.dropTopic(name)
+			r.logger.Warn("The backup drops a topic that --topics no longer matches; earlier checkpoints still have it", "topic", name)
+			r.dropTopic(name).IsExcluded = true
 		} else if at == nil || topicID(name, at) != state.Topics[name].ID {
 			suspects = append(suspects, name)
 		}
@@ -133,7 +134,7 @@ func (r *round) dropDeletedTopics() error {
 	return nil
 }
 
-func (r *round) dropTopic(name string) {
+func (r *round) dropTopic(name string) *archive.Deleted {
 	state := r.checkpoint.State
 	t := state.Topics[name]
 	deleted := &archive.Deleted{Name: name, Partitions: t.Partitions, FirstMs: t.FirstMs, LastMs: r.last.TimeMs}
@@ -152,6 +153,7 @@ func (r *round) dropTopic(name string) {
 		}
 	}
 	state.Deleted[t.ID.String()] = deleted
+	return deleted
 }
 
 func (r *round) addTopic(name string, at *source.Topic) {
@@ -201,6 +203,7 @@ func (r *round) readSettings(topics []*topic) {
 			t.err = cmp.Or(t.err, fmt.Errorf("cannot read its settings: %w", err))
 			continue
 		}
+		t.minISR, _ = strconv.Atoi(s.Values["min.insync.replicas"])
 		t.Settings, t.Defaults = nil, map[string]string{}
 		if len(s.Own) > 0 {
 			t.Settings = s.Own

@@ -104,7 +104,7 @@ func Run(t *task.Task, o Options) error {
 	progressed, nextWarning := t.Env.Monotonic(), t.Env.Monotonic()
 	for {
 		r := &round{writer: w, started: t.Env.Monotonic(), isSilent: map[string]bool{}}
-		err := r.run()
+		err := source.ForBackup(r.run())
 		if w.report(err); errors.As(err, new(fatal)) || err != nil && w.status.Checkpoints == 0 {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup"
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/restore"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // newBackedUpTopic backs up topic t, with three records, and returns the checkpoint's time.
@@ -234,10 +235,78 @@ func TestBackupRefusesBadInput(t *testing.T) {
 func TestBackupOfManyPartitionsNeedsFewObjects(t *testing.T) {
 	r, _ := newBackedUpTopic(t)
 	for i := range 30 {
-		r.must(r.src.createTopic(fmt.Sprint("t", i), 2, 1))
+		r.must(r.src.createTopic(fmt.Sprint("t", i), 2, 1, []string{"retention.ms=600000", "retention.ms=-1", "cleanup.policy=compact"}[i%3]))
 		r.produce(r.src, fmt.Sprint("t", i), "a=1")
 	}
-	before := len(r.Bucket().Objects)
+	before := r.Counted("object put if absent")
 	r.backUp()
-	r.expect(len(r.Bucket().Objects) == before+3, "a checkpoint, its spare and its records take %d objects", len(r.Bucket().Objects)-before)
+	puts := r.Counted("object put if absent") - before
+	r.expect(puts == 5, "a checkpoint, its spare and the records of three retentions take %d PUTs", puts)
+}
+
+func TestBackupStartReadsTwoCheckpoints(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	writer := r.launchBackup(false /* once */)
+	r.RunFor(time.Minute)
+	writer.kill()
+	reads := func() int { return r.Counted("object get") + r.Counted("object list") }
+	before := reads()
+	r.backUp()
+	r.expect(r.status.Last.Number > 30 && reads()-before <= 6, "a start after %d checkpoints takes %d reads", r.status.Last.Number, reads()-before)
+}
+
+func TestBackupHasARecordWithinTwoIntervals(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	r.Bucket().Latency = 100 * time.Millisecond
+	r.launchBackup(false /* once */)
+	for end := int64(4); end < 14; end++ {
+		r.RunFor(time.Duration(end-4) * r.options.Interval / 10)
+		r.produce(r.src, "t", "a=1")
+		r.expect(r.RunUntil(2*r.options.Interval, func() bool {
+			state := r.status.Last.State
+			return state.Topics["t"].Lacks == "" && state.Partition(state.Topics["t"], 0).Current.End == end
+		}), "no checkpoint has offset %d", end-1)
+	}
+}
+
+func TestBackupRestoreNamesWhatItLeavesOut(t *testing.T) {
+	r, _ := newBackedUpTopic(t, "internal.segment.bytes=50000")
+	c := r.checkpoints()[0]
+	stored := c.State.Topics["t"]
+	stored.ReplicationFactor, stored.Settings["confluent.tier.enable"], stored.Settings["flush.ms"] = 3, "true", "never"
+	c.State.Groups["g"] = &archive.Group{Settings: map[string]string{"foreign": "1", "share.isolation.level": "some"}}
+	r.Bucket().Objects[archive.NumberedKey(archive.CheckpointPrefix, c.Number)] = c.Encode()
+
+	var notes []string
+	o := r.restoring(0, "", "t")
+	o.IsWholeCluster, o.OnNote = true, func(note string) { notes = append(notes, note) }
+	plan, err := r.restore(o)
+	r.must(err)
+	warnings := slices.Concat(plan.Warnings, notes)
+	texts := []string{"confluent.tier.enable=true", "foreign=1", "had 3 replicas, and gets 1", "flush.ms=never", "internal.segment.bytes=50000", "level=some"}
+	all := strings.Join(warnings, "\n")
+	r.expect(len(warnings) == len(texts) && !strings.Contains(all, "source") && !strings.Contains(all, "destination"), "the warnings are:\n%s", all)
+	for _, text := range texts {
+		r.expect(strings.Contains(all, text), "no warning has %q:\n%s", text, all)
+	}
+}
+
+func TestBackupRestoreRefusesAGroupWithMembers(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	r.commit(r.src, "g", "t", 2, 0)
+	r.backUp()
+	r.committed("g", "t") // creates __consumer_offsets
+	join := protocol.NewJoinGroupRequest()
+	join.GroupId, join.SessionTimeoutMs, join.RebalanceTimeoutMs, join.ProtocolType = "g", 20_000, 20_000, "consumer"
+	join.Protocols = []protocol.JoinGroupRequestProtocol{{Name: "range"}}
+	_, err := r.dst.request(r.dst.broker(1), join, 3)
+	r.must(err)
+	o := r.restoring(0, "", "t")
+	for _, o.DryRun = range []bool{true, false} {
+		_, err = r.restore(o)
+		r.refused(err, `have members in the cluster, such as "g"`)
+	}
+	r.expect(len(r.entries()) == 0, "the refused restore has made a mirror")
+	r.RunFor(30 * time.Second) // the member's session expires
+	r.expectRestored(o, "0:a=1 1:b=1 2:c=1")
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -71,12 +72,16 @@ func (w *world) produce(partition int32, values ...string) {
 
 // run runs a subcommand for the destination's mirror m.
 func (w *world) run(args string) (code int, output string) {
+	return w.execute(mirror.New, args+" --mirror m --bootstrap-server "+w.destination.BootstrapServers())
+}
+
+func (w *world) execute(newCommand func(*command.Streams) *cobra.Command, args string) (code int, output string) {
 	var out strings.Builder
 	s := &command.Streams{Out: &out, Err: &out}
-	cmd := mirror.New(s)
+	cmd := newCommand(s)
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	command.Prepare(s, cmd)
-	cmd.SetArgs(append(strings.Fields(args), "--mirror", "m", "--bootstrap-server", w.destination.BootstrapServers()))
+	cmd.SetArgs(strings.Fields(args))
 	ran, err := cmd.ExecuteContextC(w.t.Context())
 	return command.Report(s, ran, err), out.String()
 }

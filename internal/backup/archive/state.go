@@ -59,6 +59,8 @@ type Deleted struct {
 	Partitions int32  `json:"partitions"`
 	FirstMs    int64  `json:"firstMs"`
 	LastMs     int64  `json:"lastMs"`
+	// IsExcluded is set if the backup's pattern has stopped matching the topic, which may still exist.
+	IsExcluded bool `json:"excluded,omitempty"`
 }
 
 // PartitionKey identifies a partition across deletions of its topic's name.
@@ -87,6 +89,8 @@ type Copy struct {
 	First     int64  `json:"first,omitempty"`
 	End       int64  `json:"end,omitempty"`
 	LastEpoch int32  `json:"lastEpoch,omitempty"` // of the last batch; -1 if it has none
+	// MaxTimestamp is the highest of its batches. A record after it shows that the next offsets are not hidden ones.
+	MaxTimestamp int64 `json:"maxTimestamp,omitempty"`
 	// Needs is the high watermark at the last fetch that showed compaction. The cleaner may have removed
 	// values in favor of any below it, so the copy is no state of the partition until End has reached it.
 	Needs int64 `json:"needs,omitempty"`

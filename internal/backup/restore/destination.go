@@ -12,6 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
+const clientID = "ottla-restore"
+
 // requestTimeout is longer than a broker needs to give up on the restore's port or on another broker.
 const requestTimeout = time.Minute
 
@@ -36,7 +38,7 @@ func (d *destination) disconnect() {
 func (d *destination) send(req protocol.Request, version int16, timeout time.Duration) (protocol.Response, error) {
 	addr := d.addresses[d.turn%len(d.addresses)]
 	if d.client == nil {
-		d.client = d.dialer.NewClient(d.task.Env, rpc.Peer{Name: addr, ClientID: "ottla-restore", Address: rpc.At(addr)})
+		d.client = d.dialer.NewClient(d.task.Env, rpc.Peer{Name: addr, ClientID: clientID, Address: rpc.At(addr)})
 	}
 	resp, err := task.Await(d.task, func(done func(protocol.Response, error)) { d.client.Send(req, version, timeout, done) })
 	if err != nil {

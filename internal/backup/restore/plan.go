@@ -14,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -30,7 +31,9 @@ type Plan struct {
 	// Doubts are the producers with a transaction that the topics may have only a part of.
 	Doubts []int64
 	// Losses name the records that are missing or damaged in the store. The restore adds those that it finds.
-	Losses    []string
+	Losses []string
+	// Warnings name what the cluster cannot have as the checkpoint has it.
+	Warnings  []string
 	IsResumed bool
 
 	byName map[string]*Topic // by the names that they get
@@ -71,7 +74,8 @@ func (o *Options) plan(a *archive.Archive, c *archive.Checkpoint) (*Plan, error)
 		if !o.Topics.MatchString(name) {
 			continue
 		}
-		t := &Topic{Topic: c.State.Topics[name], Name: cmp.Or(o.Rename[name], name), StoredName: name}
+		t := &Topic{Topic: new(*c.State.Topics[name]), Name: cmp.Or(o.Rename[name], name), StoredName: name}
+		t.Settings = p.knownSettings(config.ScopeTopic, "topic "+name, t.Settings)
 		if other := p.byName[t.Name]; other != nil {
 			return nil, fmt.Errorf("topics %s and %s would both be named %s; check --rename", other.StoredName, name, t.Name)
 		}
@@ -136,7 +140,11 @@ func (o *Options) hintAtDeleted(c *archive.Checkpoint) string {
 	if last == nil {
 		return ""
 	}
-	return fmt.Sprintf("; topic %s was deleted before it, and --at %s selects its last state", last.Name, archive.FormatTime(last.LastMs))
+	fate := "deleted"
+	if last.IsExcluded {
+		fate = "excluded from the backup"
+	}
+	return fmt.Sprintf("; topic %s was %s before it, and --at %s selects its last state", last.Name, fate, archive.FormatTime(last.LastMs))
 }
 
 func (p *Plan) measure() {
@@ -166,11 +174,12 @@ func errLoss(losses []string, causes []error) error {
 }
 
 func (o *Options) planGroups(p *Plan, c *archive.Checkpoint) {
-	for id, g := range c.State.Groups {
-		own := archive.Group{IsShare: g.IsShare, Settings: g.Settings, Offsets: maps.Clone(g.Offsets)}
+	for _, id := range c.State.Groups.Keys() {
+		g := c.State.Groups[id]
+		own := archive.Group{IsShare: g.IsShare, Offsets: maps.Clone(g.Offsets)}
 		maps.DeleteFunc(own.Offsets, func(key string, _ archive.Offset) bool { return p.byKey[key].topic == nil })
 		if o.Groups.MatchString(id) && (len(own.Offsets) > 0 || len(g.Offsets) == 0 && o.IsWholeCluster) {
-			p.Groups[id] = &own
+			own.Settings, p.Groups[id] = p.knownSettings(config.ScopeGroup, fmt.Sprintf("group %q", id), g.Settings), &own
 		}
 	}
 }

@@ -80,12 +80,16 @@ type run struct {
 	plan        *Plan
 	server      *server
 	mirror      string
+	warned      map[string]bool
 }
 
 // Run restores a checkpoint, or continues the restore that has the same time, topics and names. Without an
 // error, the topics are writable and have all of the plan, apart from its Losses.
 func Run(t *task.Task, o Options) (*Plan, error) {
-	r := &run{Options: &o, task: t, archive: &archive.Archive{Task: t, Store: o.Store}, destination: &destination{task: t, dialer: o.Dialer, addresses: o.Bootstrap}}
+	r := &run{
+		Options: &o, task: t, archive: &archive.Archive{Task: t, Store: o.Store}, warned: map[string]bool{},
+		destination: &destination{task: t, dialer: o.Dialer, addresses: o.Bootstrap},
+	}
 	defer r.destination.disconnect()
 	err := r.prepare()
 	if err != nil {
@@ -157,7 +161,10 @@ func (r *run) prepare() error {
 	if err := r.checkEarlierDamage(mirrors); err != nil {
 		return err
 	}
-	return r.checkNames(existing, mirrors)
+	if err := r.checkNames(existing, mirrors); err != nil {
+		return err
+	}
+	return r.checkMembers()
 }
 
 // checkEarlierDamage keeps a run from passing for complete after an earlier one has skipped lost records.
@@ -274,7 +281,10 @@ func (r *run) define(dryRun bool) error {
 	if !r.plan.IsResumed {
 		op, spec.Topics = protocol.MirrorCreate, new(".*")
 	}
-	_, err := askMirror[api.Plan](r.destination, op, spec)
+	planned, err := askMirror[api.Plan](r.destination, op, spec)
+	if dryRun {
+		r.plan.warnOfFewerReplicas(planned.Topics)
+	}
 	if err != nil && strings.Contains(err.Error(), r.server.address.String()) {
 		return fmt.Errorf("the brokers cannot reach this process at %s; check --listen and --advertise: %w", r.server.address, err)
 	} else if err != nil {
@@ -303,6 +313,9 @@ func (r *run) copy() error {
 		}
 		if err != nil {
 			s.waiting = []string{err.Error()}
+		}
+		for i, cause := range s.waiting {
+			s.waiting[i] = restoreTerms.Replace(cause)
 		}
 		if now := r.task.Env.Monotonic(); s.offsets > most {
 			most, progressed = s.offsets, now
@@ -357,7 +370,7 @@ func (r *run) status() (s status, _ error) {
 // then aborts it, after the attempt has copied the group offsets.
 func (r *run) promote(hasOpenTransaction bool) (isDone bool, waiting []string, _ error) {
 	p, err := askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror})
-	if err == nil && !p.Done && hasOpenTransaction && r.AcceptDamage {
+	if r.passOn(p); err == nil && !p.Done && hasOpenTransaction && r.AcceptDamage {
 		r.OnNote("A transaction has lost its marker, and is aborted.")
 		p, err = askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror, Force: true})
 	}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -27,8 +29,10 @@ const (
 type Comparison struct {
 	Partitions int
 	Records    int64
-	// Problems name the first difference of each partition, and Absent the topics that the cluster does not have.
-	Problems, Absent []string
+	// Problems name the topics that the cluster lacks, and the first difference of each partition.
+	Problems []string
+	// Notes name what the cluster has and the checkpoint does not claim to have.
+	Notes []string
 }
 
 type comparison struct {
@@ -53,12 +57,13 @@ func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics *regexp.
 	}
 	var names []source.Partition
 	var spans []*archive.Span
+	c.noteUncovered(checkpoint, topics)
 	for _, name := range checkpoint.State.Topics.Keys() {
 		t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]
 		switch {
 		case !topics.MatchString(name):
 		case at == nil:
-			c.Absent = append(c.Absent, name)
+			c.Problems = append(c.Problems, fmt.Sprintf("The cluster has no topic %s, or the user may not describe it; restore it, or leave it out of --topics.", name))
 		case len(at.Leaders) < int(t.Partitions):
 			c.Problems = append(c.Problems, fmt.Sprintf("Topic %s has %d partitions in the checkpoint, and %d in the cluster.", name, t.Partitions, len(at.Leaders)))
 		default:
@@ -76,12 +81,30 @@ func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics *regexp.
 	for i := 0; err == nil && i < len(names); i++ {
 		c.Partitions++
 		var difference string
-		isCompacted := checkpoint.State.Topics[names[i].Topic].IsCompacted()
-		if difference, err = c.comparePartition(names[i], spans[i], max(starts[names[i]], spans[i].From), isCompacted); difference != "" {
+		t := checkpoint.State.Topics[names[i].Topic]
+		from := source.Tail{
+			Partition: names[i], LeaderEpoch: c.metadata.Leader(names[i]).Epoch, Offset: max(starts[names[i]], spans[i].From),
+			LastTimestamp: checkpoint.State.Partition(t, names[i].Index).Current.MaxTimestamp,
+		}
+		if difference, err = c.comparePartition(from, spans[i], t.IsCompacted()); difference != "" {
 			c.Problems = append(c.Problems, fmt.Sprintf("%s: %s.", names[i], difference))
 		}
 	}
 	return c.Comparison, err
+}
+
+func (c *comparison) noteUncovered(checkpoint *archive.Checkpoint, topics *regexp.Regexp) {
+	for _, name := range slices.Sorted(maps.Keys(c.metadata.Topics)) {
+		switch t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]; {
+		case !topics.MatchString(name) || at.IsInternal || strings.HasPrefix(name, "__"):
+		case t == nil:
+			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint does not have the cluster's topic %s.", name))
+		case t.Lacks != "":
+			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint has only a part of topic %s: %s.", name, t.Lacks))
+		case len(at.Leaders) > int(t.Partitions):
+			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint has %d of the %d partitions of topic %s.", t.Partitions, len(at.Leaders), name))
+		}
+	}
 }
 
 // stream yields the records of one side within a range of offsets. It leaves out transaction markers, which a
@@ -141,8 +164,8 @@ func (s *stream) advance() bool {
 	return true
 }
 
-func (c *comparison) comparePartition(name source.Partition, span *archive.Span, from int64, isCompacted bool) (difference string, _ error) {
-	pieces := span.Pieces
+func (c *comparison) comparePartition(tail source.Tail, span *archive.Span, isCompacted bool) (difference string, _ error) {
+	name, from, pieces := tail.Partition, tail.Offset, span.Pieces
 	stored := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) {
 		for pieces[0].To <= offset {
 			pieces = pieces[1:]
@@ -153,7 +176,10 @@ func (c *comparison) comparePartition(name source.Partition, span *archive.Span,
 		batches := make([]byte, pieces[0].Bytes)
 		return batches, task.Do(c.Task, func(done func(error)) { c.ReadPiece(pieces[0], batches, done) })
 	}}
-	live := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) { return c.fetch(name, offset) }}
+	live := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) {
+		tail.Offset = offset
+		return c.fetch(tail)
+	}}
 	defer stored.dec.Release()
 	defer live.dec.Release()
 	hasStored, hasLive := stored.advance(), live.advance()
@@ -192,7 +218,8 @@ func isSame(a, b *record.Record) bool {
 }
 
 // fetch returns the cluster's batches from an offset on, or none if its log ends there.
-func (c *comparison) fetch(name source.Partition, offset int64) ([]byte, error) {
+func (c *comparison) fetch(tail source.Tail) ([]byte, error) {
+	name, offset := tail.Partition, tail.Offset
 	addr := c.metadata.Leader(name).Addr
 	if c.clients[addr] == nil {
 		c.clients[addr] = c.cluster.Dial(addr)
@@ -211,9 +238,28 @@ func (c *comparison) fetch(name source.Partition, offset int64) ([]byte, error) 
 			c.Task.Sleep(time.Duration(fetched.ThrottleTimeMs) * time.Millisecond)
 		case d.ErrorCode != kerr.None:
 			return nil, fmt.Errorf("broker %s responds with %s at offset %d; run the command again", addr, kerr.Name(d.ErrorCode), offset)
-		case len(d.Records) > 0 || d.HighWatermark <= offset:
-			return d.Records, nil
+		default:
+			batches := source.WithoutBatchesBelow(d.Records, offset)
+			if len(batches) == 0 && d.HighWatermark > offset {
+				batches = c.filler(addr, tail)
+			}
+			if len(batches) > 0 || d.HighWatermark <= offset {
+				return batches, nil
+			}
 		}
 	}
 	return nil, fmt.Errorf("broker %s returns no records at offset %d", addr, offset)
+}
+
+// filler returns a batch without records if the cluster shows a partition's last offsets to no consumer.
+func (c *comparison) filler(addr string, tail source.Tail) []byte {
+	d, _ := task.Await(c.Task, func(done func(*protocol.FetchResponsePartitionData, error)) {
+		c.cluster.FillHidden(addr, []source.Tail{tail}, func(filled map[source.Partition]*protocol.FetchResponsePartitionData) {
+			done(filled[tail.Partition], nil)
+		})
+	})
+	if d == nil {
+		return nil
+	}
+	return d.Records
 }

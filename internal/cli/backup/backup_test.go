@@ -181,6 +181,12 @@ func TestManualRewindATable(t *testing.T) {
 	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), "2026-03-01T14:30:00Z", s.lastTime("prices"))
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders|pricez", 1, "pricez")
 	s.run("ottla backup run --once --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics prices|ordrs", 0, "ordrs", "drops a topic")
+	if out := s.run("ottla backup list --store s3://backups/prod", 0, "excluded by"); strings.Contains(out, "deleted") {
+		t.Error("a topic that exists is listed as deleted")
+	}
+	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders", 1, "was excluded from the backup")
+	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092", 0, "does not have the cluster's topic orders")
+	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092 --topics prices|ordrs", 1, "ordrs")
 	s.produce("prices", "a=0", "b=0")
 	s.backUp()
 	s.run(s.block("Rewind a table", 0), 0)
@@ -188,6 +194,14 @@ func TestManualRewindATable(t *testing.T) {
 	s.run(s.block("Rewind a table", 1), 0)
 	s.expectRecords(s.cluster, "prices", "0:a=1", "1:b=1")
 	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092", 1, "prices-0: the cluster lacks the record at offset 2")
+}
+
+func TestVerifyFailsIfTheClusterLacksOneOfTheTopics(t *testing.T) {
+	s := newSite(t, ottlatest.Topic("prices", 1))
+	s.backUp()
+	s.run("ottla topics --bootstrap-server kafka-1:9092 --delete --topic prices", 0)
+	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092", 1, "no topic prices", "Compared 3 records")
+	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092 --topics orders", 0)
 }
 
 func TestManualRebuildAndRehearse(t *testing.T) {
@@ -240,6 +254,17 @@ func TestManualRights(t *testing.T) {
 	if out := s.run(logInWith("very-secret"), 0, "1 topics and 1 groups"); strings.Contains(out, "WARN") {
 		t.Error("the backup lacks something")
 	}
+}
+
+func TestObjectKeysHaveNoNameOfTheCluster(t *testing.T) {
+	s := newSite(t)
+	s.backUp()
+	must(t, filepath.WalkDir(filepath.Dir(s.dir), func(path string, _ os.DirEntry, err error) error {
+		if name := filepath.Base(path); strings.Contains(name, "billing") || strings.HasPrefix(path, s.dir) && strings.Contains(name, "orders") {
+			t.Errorf("the backup has written %q", path)
+		}
+		return err
+	}))
 }
 
 func TestBadArguments(t *testing.T) {

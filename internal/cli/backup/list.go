@@ -45,12 +45,15 @@ type listedTopic struct {
 	From       string `json:"from,omitempty"`
 	To         string `json:"to,omitempty"`
 	IsDeleted  bool   `json:"deleted,omitempty"`
+	IsExcluded bool   `json:"excluded,omitempty"`
 	Lacks      string `json:"lacks,omitempty"`
 	Missed     string `json:"missed,omitempty"`
 }
 
 type listedCheckpoint struct {
-	Number     int64    `json:"number"`
+	Number int64 `json:"number"`
+	// The checkpoint has what was committed before From, and nothing that was written after Time.
+	From       string   `json:"from,omitempty"`
 	Time       string   `json:"time,omitempty"`
 	Incomplete []string `json:"incompleteTopics,omitempty"`
 	Damage     string   `json:"damage,omitempty"`
@@ -116,7 +119,7 @@ func listTopics(c *archive.Checkpoint, oldestMs int64) (all []listedTopic) {
 		if lastMs >= oldestMs {
 			t.From, t.To = archive.FormatTime(max(firstMs, oldestMs)), archive.FormatTime(lastMs)
 		}
-		if t.To != "" || !t.IsDeleted {
+		if t.To != "" || !t.IsDeleted && !t.IsExcluded {
 			all = append(all, t)
 		}
 	}
@@ -131,7 +134,7 @@ func listTopics(c *archive.Checkpoint, oldestMs int64) (all []listedTopic) {
 		add(listed, t.FirstMs, lastMs)
 	}
 	for id, t := range c.State.Deleted {
-		add(listedTopic{Name: t.Name, ID: id, Partitions: t.Partitions, IsDeleted: true}, t.FirstMs, t.LastMs)
+		add(listedTopic{Name: t.Name, ID: id, Partitions: t.Partitions, IsDeleted: !t.IsExcluded, IsExcluded: t.IsExcluded}, t.FirstMs, t.LastMs)
 	}
 	slices.SortFunc(all, func(a, b listedTopic) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.From, b.From), cmp.Compare(a.ID, b.ID))
@@ -155,7 +158,7 @@ func listCheckpoints(a *archive.Archive, numbers archive.Range, isWanted func(st
 			failure = err
 			return false
 		default:
-			listed.Time = archive.FormatTime(c.TimeMs)
+			listed.From, listed.Time = archive.FormatTime(c.FromMs), archive.FormatTime(c.TimeMs)
 			listed.Incomplete = slices.DeleteFunc(c.State.Topics.Keys(), func(name string) bool { return c.State.Topics[name].Lacks == "" || !isWanted(name) })
 		}
 		all = append(all, listed)
@@ -182,6 +185,9 @@ func (s *session) printListing(l listing) error {
 		var notes []string
 		if t.IsDeleted {
 			notes = append(notes, "deleted")
+		}
+		if t.IsExcluded {
+			notes = append(notes, "then excluded by the backup's --topics")
 		}
 		if t.Lacks != "" {
 			notes = append(notes, "incomplete: "+t.Lacks)

@@ -200,6 +200,9 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 		}
 		s.printLosses(p)
 	}
+	for _, warning := range p.Warnings {
+		s.printf("Warning: %s.", warning)
+	}
 	if cause := p.Stale[archive.Groups]; cause != "" && command.Text(s.cmd, "groups") != "" {
 		s.printf("Some groups have the offsets of an earlier checkpoint, or none: %s.", cause)
 	}

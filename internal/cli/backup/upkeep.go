@@ -2,7 +2,9 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -74,18 +76,20 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 		cluster := source.New(source.Options{Env: s.env, Queue: a.Task.Queue, Dialer: c.dialer, Name: "cluster", ClientID: c.clientID, Bootstrap: c.bootstrap})
 		defer cluster.Close()
 		result, err := upkeep.Compare(a, checkpoint, topics, cluster)
-		for _, name := range result.Absent {
-			s.printf("The cluster has no topic %s.", name)
+		for _, required := range s.alternatives() {
+			if !slices.ContainsFunc(checkpoint.State.Topics.Keys(), required.MatchString) {
+				result.Problems = append(result.Problems, fmt.Sprintf("A part of --topics, %s, matches no topic of the checkpoint.", required))
+			}
 		}
-		for _, problem := range result.Problems {
-			s.printf("%s", problem)
+		for _, line := range slices.Concat(result.Notes, result.Problems) {
+			s.printf("%s", line)
 		}
 		if err == nil && result.Partitions+len(result.Problems) == 0 {
-			err = fmt.Errorf("the cluster has none of the checkpoint's topics that --topics selects")
+			err = errors.New("--topics matches no topic of the checkpoint; ottla backup list shows them")
 		} else if err == nil {
 			s.printf("Compared %d records in %d partitions of the checkpoint of %s.", result.Records, result.Partitions, archive.FormatTime(checkpoint.TimeMs))
 		}
-		return result.Problems, err
+		return result.Problems, source.ForBackup(err)
 	}, cmp.Or(err, atErr, clusterErr)
 }
 

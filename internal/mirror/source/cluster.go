@@ -106,7 +106,8 @@ type Topic struct {
 	Err               error
 	IsInternal        bool
 	ReplicationFactor int
-	Leaders           []Leader // by partition
+	Leaders           []Leader  // by partition
+	Replicas          [][]int32 // by partition
 	// ShrunkISRs has the size of the ISR for the partitions that have a replica outside it.
 	ShrunkISRs map[int32]int
 }
@@ -225,6 +226,7 @@ func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, has
 			continue
 		}
 		topic := &Topic{ID: t.TopicId, Err: kerr.FromCode(t.ErrorCode), IsInternal: t.IsInternal, Leaders: make([]Leader, len(t.Partitions))}
+		topic.Replicas = make([][]int32, len(t.Partitions))
 		for _, p := range t.Partitions {
 			if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(topic.Leaders) {
 				continue
@@ -233,7 +235,7 @@ func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, has
 			if hasEpochs {
 				leader.Epoch = p.LeaderEpoch
 			}
-			topic.Leaders[p.PartitionIndex] = leader
+			topic.Leaders[p.PartitionIndex], topic.Replicas[p.PartitionIndex] = leader, p.ReplicaNodes
 			if len(p.IsrNodes) < len(p.ReplicaNodes) {
 				if topic.ShrunkISRs == nil {
 					topic.ShrunkISRs = map[int32]int{}
