@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 	"golang.org/x/net/netutil"
 
 	"github.com/ottla-io/ottla/internal/backup"
@@ -54,11 +55,26 @@ func (m *Backup) Describe(descs chan<- *prometheus.Desc) { prometheus.DescribeBy
 
 // Collect implements prometheus.Collector.
 func (m *Backup) Collect(samples chan<- prometheus.Metric) {
+	m.each(func(f Family, value float64) {
+		kind := prometheus.GaugeValue
+		if f.Type == counter {
+			kind = prometheus.CounterValue
+		}
+		samples <- prometheus.MustNewConstMetric(prometheus.NewDesc(f.Name, f.Help, nil, nil), kind, value)
+	})
+}
+
+// Families describes the backup's metrics.
+func (m *Backup) Families() (all []Family) {
+	m.each(func(f Family, _ float64) { all = append(all, f) })
+	return all
+}
+
+func (m *Backup) each(visit func(f Family, value float64)) {
 	f := m.figures()
-	add := func(kind prometheus.ValueType, name string, value float64, help string) {
-		samples <- prometheus.MustNewConstMetric(prometheus.NewDesc("ottla_backup_"+name, help, nil, nil), kind, value)
+	add := func(kind dto.MetricType, name string, value float64, help string) {
+		visit(Family{Name: "ottla_backup_" + name, Help: help, Type: kind}, value)
 	}
-	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	var staleGroups float64
 	if f.hasStaleGroups {
 		staleGroups = 1

@@ -83,7 +83,7 @@ func ottla(t *testing.T, args []string) string {
 	return stdout.String()
 }
 
-// TestMetricReference lists the metrics of a combined node.
+// TestMetricReference lists the metrics of a combined node and of a backup.
 func TestMetricReference(t *testing.T) {
 	t.Parallel()
 	c, err := cluster.New(cluster.Options{Dir: t.TempDir(), Brokers: 1, Logger: func(*cluster.Node) *slog.Logger { return slog.New(slog.DiscardHandler) }})
@@ -91,7 +91,7 @@ func TestMetricReference(t *testing.T) {
 	defer c.Close()
 	check(t, c.Start())
 	var rows []string
-	for _, f := range monitor.Families(c.Nodes[0].Inspector()) {
+	for _, f := range slices.Concat(monitor.Families(c.Nodes[0].Inspector()), new(monitor.Backup).Families()) {
 		var labels []string
 		for _, l := range f.Labels {
 			labels = append(labels, "`"+l+"`")
