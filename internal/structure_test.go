@@ -166,7 +166,7 @@ cli/admin < cli/perf < cli;
 cli/admin < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
-cli/admin, cli/progress, env/real, mirror/cutover, rpc, security < cli/mirror < cli;
+cli/admin, cli/progress, env/real, mirror/cutover, mirror/source, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
 cli/admin, cli/progress, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
 cli/admin < cli/transaction < cli/group;

@@ -105,7 +105,7 @@ func (n *Node) open(report func(error)) (*life, error) {
 	l := &life{env: n.c.o.Env(n, o), over: make(chan struct{})}
 	var err error
 	l.node, err = node.Open(node.Options{
-		Env: l.env, Config: n.cfg, Hostname: "127.0.0.1", Resources: n.c.o.Resources, Memory: &n.memory, OnFault: fault,
+		Env: l.env, Config: n.cfg, Hostname: "127.0.0.1", Resources: n.c.o.Resources, Memory: &n.memory, OnFault: fault, IsStrict: true,
 	})
 	if err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func (p *partition) isContinuedBy(d *protocol.FetchResponsePartitionData) bool {
 func (p *partition) beginAppend(d *protocol.FetchResponsePartitionData) *plainAppend {
 	p.syncedMs = p.caughtUpMs()
 	p.sourceStart, p.sourceEnd, p.lastCopy, p.job = d.LogStartOffset, d.HighWatermark, p.m.s.Env.Monotonic(), appending
-	if p.replica.HighWatermark() >= p.end {
+	if p.isReplicated() {
 		p.uncommitted = 0
 	}
 	return &plainAppend{p: p, replica: p.replica, leaderEpoch: p.leaderEpoch, end: p.end, records: d.Records, mapID: p.producerIDMapping()}

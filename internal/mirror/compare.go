@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,12 +37,14 @@ type reading struct {
 	// highWatermarks and logEnds are the source's.
 	highWatermarks, logEnds map[source.Partition]int64
 	clusters                cutover.Clusters
+	// deferred has, by topic, the settings that a planned promotion sets; see isDeferred.
+	deferred map[string]map[string]string
 }
 
 func (m *mirror) newReading(named []string, purpose cutover.Purpose, quietMs int64) *reading {
 	r := &reading{
-		m: m, named: slices.Sorted(slices.Values(named)), def: m.def, link: m.link,
-		clusters: cutover.Clusters{Mirror: m.name, Purpose: purpose, IsClosed: m.def.Closed, QuietMs: quietMs, OffsetsAgeMs: -1},
+		m: m, named: slices.Sorted(slices.Values(named)), def: m.def, link: m.link, deferred: map[string]map[string]string{},
+		clusters: cutover.Clusters{Mirror: m.name, Purpose: purpose, IsClosed: m.def.Closed, IsThrottled: m.def.Throttle > 0, QuietMs: quietMs, OffsetsAgeMs: -1},
 	}
 	r.topics = slices.DeleteFunc(sortedValues(m.topics), func(t *topic) bool { return !r.isNamed(t.name) })
 	return r
@@ -139,11 +142,13 @@ func (r *reading) atSource() []*topic {
 	return slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return r.metadata == nil || t.checkIdentity(r.metadata) != nil })
 }
 
-// readEnds returns the source's high watermarks, with the reason why it lacks some, and its log end offsets.
+// readEnds returns the source's high watermarks and log end offsets, with the reason why it lacks some.
 func (r *reading) readEnds(topics []*topic, done func(highWatermarks, logEnds map[source.Partition]int64, err error)) {
 	partitions := partitionsOf(topics, r.metadata)
 	r.link.Offsets(r.metadata, partitions, source.Latest, func(highWatermarks map[source.Partition]int64, err error) {
-		r.link.LogEnds(r.metadata, partitions, func(logEnds map[source.Partition]int64, _ error) { done(highWatermarks, logEnds, err) })
+		r.link.LogEnds(r.metadata, partitions, func(logEnds map[source.Partition]int64, endErr error) {
+			done(highWatermarks, logEnds, cmp.Or(err, endErr))
+		})
 	})
 }
 
@@ -200,13 +205,21 @@ func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.
 	at := r.metadata.Topics[t.name]
 	if err := t.checkIdentity(r.metadata); err != nil {
 		d.Lost, d.IsRecreated = err.Error(), t.isRecreated(r.metadata) && r.m.selectsTopic(t.name)
+		d.IsUnread = !errors.As(err, new(lastingError))
 		return d
 	}
-	minISR, _ := strconv.Atoi(settings.Values[minISRSetting])
-	d.MinISR = min(minISR, at.ReplicationFactor)
+	d.MinISR = at.ReplicationFactor // the worst case, if the source does not say
+	if minISR, err := strconv.Atoi(settings.Values[minISRSetting]); err == nil {
+		d.MinISR = min(minISR, at.ReplicationFactor)
+	}
 	for i := range int32(len(at.Leaders)) {
 		name := source.Partition{Topic: t.name, Index: i}
 		p := cutover.SourcePartition{Start: -1, HighWatermark: offsetOf(r.highWatermarks, name), End: offsetOf(r.logEnds, name), ShrunkISR: at.ShrunkISRs[i]}
+		if p.End == source.Hidden {
+			p.End = -1
+		} else if p.End < 0 {
+			p.HighWatermark = -1 // without the log end offset, a frozen one would pass for the end
+		}
 		if p.HighWatermark < 0 {
 			p.Unread = errorText(endErr)
 		}

@@ -56,7 +56,10 @@ func (r *reading) readExpiry(done func()) {
 }
 
 func (r *reading) readStarts(done func()) {
-	r.link.Offsets(r.metadata, partitionsOf(r.atSource(), r.metadata), source.Earliest, func(starts map[source.Partition]int64, _ error) {
+	r.link.Offsets(r.metadata, partitionsOf(r.atSource(), r.metadata), source.Earliest, func(starts map[source.Partition]int64, err error) {
+		if err != nil {
+			r.noteUnchecked("try again", "the log start offsets were not compared: %v", err)
+		}
 		for _, t := range r.clusters.Topics {
 			for i := range t.Source {
 				t.Source[i].Start = offsetOf(starts, source.Partition{Topic: t.Name, Index: int32(i)})
@@ -76,13 +79,16 @@ func (r *reading) readSettings(done func()) {
 		for i := range r.clusters.Topics {
 			t := &r.clusters.Topics[i]
 			theirs, ours := all[t.Name], s.img.Configs.Topic(s.Config, t.Name)
+			r.deferred[t.Name] = map[string]string{}
 			for _, key := range slices.Sorted(maps.Keys(theirs.Values)) {
 				_, isOwn := theirs.Own[key]
 				setting := newSetting(config.ScopeTopic, key, theirs.Values[key], isOwn)
 				if config.Lookup(config.ScopeTopic, key) != nil {
 					setting.Destination, _ = ours.Lookup(key)
 				}
-				if isComparable(setting) {
+				if _, isSet := s.img.Configs.Get(image.ResourceTopic, t.Name)[key]; isOwn && !isSet && isDeferred(key, setting.Source) {
+					r.deferred[t.Name][key] = setting.Source
+				} else if isComparable(setting) {
 					t.Settings = append(t.Settings, setting)
 				}
 			}

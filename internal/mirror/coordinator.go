@@ -26,11 +26,15 @@ func (s *Service) askCoordinators(q api.Query, timeout time.Duration, done func(
 		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, timeout, func(copied api.CopiedGroups, err error) {
 			maps.Copy(all.Epochs, copied.Epochs)
 			all.InUse, all.Raised = append(all.InUse, copied.InUse...), append(all.Raised, copied.Raised...)
-			all.Groups = append(all.Groups, copied.Groups...)
-			if err == nil && q.Round != "" && !copied.HasReport && len(copied.Epochs) > 0 {
-				err = fmt.Errorf("broker %d runs a release that cannot compare its groups; upgrade it", brokers[i].ID)
+			addReport := func(groups []api.Group, err error) {
+				all.Groups = append(all.Groups, groups...)
+				next(err)
 			}
-			next(err)
+			if m := s.mirrors[q.Mirror]; m != nil && err == nil && q.Round != "" && !copied.HasReport && len(copied.Epochs) > 0 {
+				m.reportFor(brokers[i].ID, q.Topics, addReport)
+			} else {
+				addReport(copied.Groups, err)
+			}
 		})
 	}, func(err error) {
 		if offsets := s.img.Topics.ByName(offsetsTopic); offsets != nil && err == nil {
@@ -57,10 +61,10 @@ func (c *groupCopy) context(key, version int16) *rpc.Context {
 // listLocal reads the groups that this broker coordinates into c.local.
 func (c *groupCopy) listLocal(done func(error)) {
 	s := c.m.s
-	s.Groups.ListGroupsOf(slices.Sorted(maps.Keys(c.result.Epochs)), func(groups []protocol.ListGroupsResponseListedGroup, err error) {
+	c.coordinator().ListGroupsOf(slices.Sorted(maps.Keys(c.result.Epochs)), func(groups []protocol.ListGroupsResponseListedGroup, err error) {
 		s.queue.Post("coordinator response", func() {
 			if err != nil {
-				done(fmt.Errorf("the group coordinator of broker %d responds with %w", s.Config.NodeID, err))
+				done(fmt.Errorf("the group coordinator of broker %d responds with %w", c.brokerID(), err))
 				return
 			}
 			c.local = make(map[string]protocol.ListGroupsResponseListedGroup, len(groups))
@@ -85,7 +89,7 @@ func (c *groupCopy) eachLocalGroup(step func(group string, done func(error)), do
 // readLocal reads a local group's offsets of the wanted topics. With stable, it fails while a transaction may change one.
 func (c *groupCopy) readLocal(group string, stable bool, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
 	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
-	c.m.s.Groups.OffsetFetch(ctx, req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
+	c.coordinator().OffsetFetch(ctx, req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
 		commits, err := source.ReadCommits(resp, isWanted)
 		if err != nil {
 			err = fmt.Errorf("cannot read the offsets of group %q here: %w", group, err)
@@ -97,7 +101,7 @@ func (c *groupCopy) readLocal(group string, stable bool, isWanted func(topic str
 // readLocalShare reads a local share group's start offsets of the wanted topics.
 func (c *groupCopy) readLocalShare(group string, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
 	req := &protocol.DescribeShareGroupOffsetsRequest{Groups: []protocol.DescribeShareGroupOffsetsRequestGroup{{GroupId: group}}}
-	c.m.s.Groups.DescribeShareGroupOffsets(c.context(protocol.KeyDescribeShareGroupOffsets, 1), req, onQueue(c.m.s, func(resp *protocol.DescribeShareGroupOffsetsResponse) {
+	c.coordinator().DescribeShareGroupOffsets(c.context(protocol.KeyDescribeShareGroupOffsets, 1), req, onQueue(c.m.s, func(resp *protocol.DescribeShareGroupOffsetsResponse) {
 		starts, err := source.ReadStartOffsets(resp.Groups[0], isWanted)
 		if err != nil {
 			err = fmt.Errorf("cannot read the offsets of share group %q here: %w", group, err)

@@ -46,6 +46,8 @@ type groupCopy struct {
 	topics  []string // none means all
 	rewrite bool
 	starts  api.Starts // of a raiseRound
+	// remote is set if a planRound reads the groups of another broker.
+	remote *remoteCoordinator
 
 	local   map[string]protocol.ListGroupsResponseListedGroup
 	groups  []*groupPair
@@ -216,7 +218,7 @@ func (c *groupCopy) run(done func(error)) {
 	if c.result.HasReport = c.kind == finalRound || c.kind == planRound; offsets != nil {
 		c.result.Epochs = map[int32]int32{}
 		for i, p := range offsets.Partitions {
-			if p.Leader == s.Config.NodeID {
+			if p.Leader == c.brokerID() {
 				c.result.Epochs[int32(i)] = p.LeaderEpoch
 			}
 		}
@@ -307,7 +309,7 @@ func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
 	}
 	maps.DeleteFunc(c.m.copied, func(id string, _ copiedOffsets) bool {
 		_, exists := c.local[id]
-		return !exists && !isListed[id] || !c.m.groupPattern.MatchString(id)
+		return c.remote == nil && (!exists && !isListed[id] || !c.m.groupPattern.MatchString(id))
 	})
 	var unlisted []*groupPair
 	for id, g := range c.local {

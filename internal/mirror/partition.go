@@ -398,7 +398,7 @@ func (p *partition) append(batches []byte, sentMs int64) bool {
 		p.fail(fmt.Errorf("cannot restore missed deletions: %w", err))
 		return false
 	}
-	if log.HighWatermark() >= p.end {
+	if p.isReplicated() {
 		p.uncommitted = 0
 	}
 	if err := p.replica.AppendMirrored(p.leaderEpoch, p.end, restartAt, batches); err != nil {
@@ -430,7 +430,13 @@ func (p *partition) awaitsFollowers() bool {
 	if p.audit != nil && p.audit.startedMs == 0 || p.atSource != nil && !p.atSource.isKnown {
 		return true // for the local log or the source's settings instead
 	}
-	return p.uncommitted >= maxUncommitted && p.replica.HighWatermark() < p.end
+	return p.uncommitted >= maxUncommitted && !p.isReplicated()
+}
+
+// isReplicated reports whether the followers in the ISR have the whole log. Below the min ISR the high watermark
+// stands still, but the copying must go on, or the source's retention could delete records first.
+func (p *partition) isReplicated() bool {
+	return p.replica.HighWatermark() >= p.end || p.replica.IsUnderMinISR() && p.replica.ISRHasReached(p.end)
 }
 
 func (p *partition) followStart() {

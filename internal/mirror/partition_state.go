@@ -54,7 +54,7 @@ func (p *partition) noteFailure(err error) {
 func (p *partition) isSettled() bool { return p.settledAt >= 0 }
 
 // checkInvariants runs after a change of the ledger, a response, an append and a tick. A violation is a bug that
-// could append to a promoted topic, or to a log that the source does not continue, so the node must not go on.
+// could append to a promoted topic, or to a log that the source does not continue, so the partition stops.
 func (p *partition) checkInvariants() {
 	var violation string
 	switch isFetching := p.fetcher != nil; {
@@ -73,6 +73,12 @@ func (p *partition) checkInvariants() {
 	default:
 		return
 	}
-	panic(fmt.Sprintf("mirror %s, partition %s: %s (step %d, job %d, fetch offset %d, log end offset %d)",
-		p.m.name, p.name, violation, p.step, p.job, p.offset, p.end))
+	violation = fmt.Sprintf("%s (step %d, job %d, fetch offset %d, log end offset %d)", violation, p.step, p.job, p.offset, p.end)
+	if p.m.s.IsStrict {
+		panic(fmt.Sprintf("mirror %s, partition %s: %s", p.m.name, p.name, violation))
+	}
+	p.m.logger.Error("A bug in Ottla has stopped a mirror partition; report it, run ottla mirror verify, and then pause and resume the mirror",
+		"partition", p.name, "violation", violation)
+	p.stop("a bug in Ottla has broken its state: %s", violation)
+	p.step = comparing
 }

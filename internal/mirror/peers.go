@@ -46,14 +46,17 @@ func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q api.Query, t
 		s.Handle(&rpc.Context{}, api.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
 		return
 	}
-	key := peerKey{id, op, q.Starts != nil}
+	s.peer(peerKey{id, op, q.Starts != nil}).Send(api.Request(op, q), 0, timeout, finish)
+}
+
+func (s *Service) peer(key peerKey) *rpc.Client {
 	if s.peers[key] == nil {
 		s.peers[key] = s.PeerDialer.NewClient(s.Env, rpc.Peer{
-			Name: fmt.Sprint("broker ", id), ClientID: fmt.Sprint(s.Config.NodeID, "-mirror"),
-			Address: func() string { return s.peerAddress(id) },
+			Name: fmt.Sprint("broker ", key.broker), ClientID: fmt.Sprint(s.Config.NodeID, "-mirror"),
+			Address: func() string { return s.peerAddress(key.broker) },
 		})
 	}
-	s.peers[key].Send(api.Request(op, q), 0, timeout, finish)
+	return s.peers[key]
 }
 
 func (s *Service) peerAddress(id int32) string {

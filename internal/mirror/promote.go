@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -292,7 +293,10 @@ func (p *promotion) finish(next func(error)) {
 			if entry.Forced { // it may be the only copy of records that have expired while the source was away
 				retention = nil
 			}
-			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: retention})
+			settings := map[string]string{}
+			maps.Copy(settings, retention)
+			maps.Copy(settings, p.deferred[t.name])
+			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings})
 		}
 		switch {
 		case hasMoved:

@@ -34,13 +34,18 @@ type Controller interface {
 	Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error))
 }
 
-// Groups is this broker's group coordinator.
-type Groups interface {
-	PartitionOf(groupID string) int32
+// groupReader is the part of a group coordinator that a comparison needs.
+type groupReader interface {
 	ListGroupsOf(partitions []int32, done func([]protocol.ListGroupsResponseListedGroup, error))
 	OffsetFetch(*rpc.Context, *protocol.OffsetFetchRequest, func(*protocol.OffsetFetchResponse))
-	OffsetCommit(*rpc.Context, *protocol.OffsetCommitRequest, func(*protocol.OffsetCommitResponse))
 	DescribeShareGroupOffsets(*rpc.Context, *protocol.DescribeShareGroupOffsetsRequest, func(*protocol.DescribeShareGroupOffsetsResponse))
+}
+
+// Groups is this broker's group coordinator.
+type Groups interface {
+	groupReader
+	PartitionOf(groupID string) int32
+	OffsetCommit(*rpc.Context, *protocol.OffsetCommitRequest, func(*protocol.OffsetCommitResponse))
 	AlterShareGroupOffsets(*rpc.Context, *protocol.AlterShareGroupOffsetsRequest, func(*protocol.AlterShareGroupOffsetsResponse))
 }
 
@@ -56,6 +61,8 @@ type Options struct {
 	CreateOffsetsTopic func()
 	PeerDialer         rpc.Dialer
 	Conditions         *condition.Set
+	// IsStrict makes a violated invariant panic. Otherwise it stops only its partition.
+	IsStrict bool
 }
 
 // Service is a broker's part in all mirrors. It is an image.Publisher that must follow the broker's,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -64,8 +65,16 @@ func splitSettings(name string, at source.Settings) (settings, retention map[str
 // overridesOf returns the settings that a topic sets itself at the source, and that a mirror copies.
 func overridesOf(at source.Settings) map[string]string {
 	own := validSettings(config.ScopeTopic, at.Own)
-	maps.DeleteFunc(own, func(key, _ string) bool { return !slices.Contains(ledger.OverrideSettings, key) })
+	maps.DeleteFunc(own, func(key, value string) bool {
+		return !slices.Contains(ledger.OverrideSettings, key) || isDeferred(key, value)
+	})
 	return own
+}
+
+// isDeferred reports whether a topic gets a setting only at a planned promotion. An unclean election could truncate
+// the only copy while the source is lost, and preallocation could fill a standby's disks with empty segments.
+func isDeferred(key, value string) bool {
+	return (key == "unclean.leader.election.enable" || key == "preallocate") && strings.EqualFold(config.Trim(value), "true")
 }
 
 // copyGroupSettings takes over the settings of the matching groups. A failure is no problem of the mirror, since

@@ -38,6 +38,8 @@ func (p *partition) state() (state, cause string) {
 		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
 		return api.Starting, p.fetcher.limitation()
+	case p.replica.IsUnderMinISR():
+		return api.Copying, "the destination has fewer in-sync replicas than min.insync.replicas, so it commits no record"
 	}
 	return api.Copying, p.fetcher.limitation()
 }

@@ -61,6 +61,8 @@ type Options struct {
 	// of a large operation. Only the simulator sets it, to a tiny value, so that faults interrupt
 	// such operations.
 	SliceChanges int
+	// IsStrict makes the node panic for a bug that it could contain, so that no test overlooks one.
+	IsStrict bool
 }
 
 // Node is one process of a cluster.
@@ -71,6 +73,7 @@ type Node struct {
 	onFault  func(error)
 
 	sliceChanges int
+	isStrict     bool
 	sleeper      env.Sleeper      // nil in the simulator
 	memory       env.MemoryOpener // nil if the system has no shared memory
 
@@ -132,7 +135,7 @@ type Node struct {
 func Open(o Options) (*Node, error) {
 	n := &Node{
 		env: o.Env, cfg: o.Config, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
-		sliceChanges: o.SliceChanges, addresses: map[string]string{},
+		sliceChanges: o.SliceChanges, isStrict: o.IsStrict, addresses: map[string]string{},
 	}
 	n.sleeper, _ = o.Env.(env.Sleeper)
 	if n.memory, _ = o.Env.(env.MemoryOpener); o.Memory != nil {

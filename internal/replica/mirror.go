@@ -132,6 +132,13 @@ func (p *Partition) ISRHasReached(offset int64) bool {
 	return !slices.ContainsFunc(p.followers, func(f follower) bool { return f.inISR && f.logEnd < offset })
 }
 
+// IsUnderMinISR reports whether the ISR is too small for the high watermark to move.
+func (p *Partition) IsUnderMinISR() bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return len(p.state.ISR) < p.effectiveMinISR()
+}
+
 // FollowMirroredStart raises the log start offset to the source's, as far as records are committed.
 func (p *Partition) FollowMirroredStart(leaderEpoch int32, start int64) error {
 	return p.asMirrorLeader(leaderEpoch, func(log Log) error {

@@ -131,7 +131,7 @@ func (c *Cluster) Start(m *Member) {
 	machine.Do("start", func() {
 		n, err := node.Open(node.Options{
 			Env: machineEnv{machine, failingFS{machine.FS(), &m.diskFailed}}, Config: m.cfg, Hostname: m.name,
-			OnFault: fault, SliceChanges: c.layout.SliceChanges,
+			OnFault: fault, SliceChanges: c.layout.SliceChanges, IsStrict: true,
 		})
 		if err != nil {
 			fault(err)

@@ -338,3 +338,38 @@ func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
 	r.RunFor(time.Minute)
 	r.expect(age() > 59*time.Second, "the offsets are %v old", age())
 }
+
+func TestMirrorDefersRiskySettingsToAPlannedPromotion(t *testing.T) {
+	const unclean = "unclean.leader.election.enable"
+	for force, want := range map[bool]string{false: "true", true: ""} {
+		r := newMirroredTopic(t, nil, unclean+"=false", "preallocate=true")
+		r.expect(r.setting("t", unclean) == "false", "the safe value is not copied")
+		r.alterConfig(r.src, image.ResourceTopic, "t", unclean, "true")
+		r.RunFor(15 * time.Second)
+		r.expect(r.setting("t", unclean)+r.setting("t", "preallocate") == "", "a standby has a risky setting")
+		r.expectFindings(api.Cutover{})
+		r.promote(api.Promotion{Force: force})
+		r.expect(r.setting("t", unclean) == want && r.setting("t", "preallocate") == want, "with force=%v, the settings are not %q", force, want)
+	}
+}
+
+func TestMirrorCopiesOnBelowItsOwnMinISR(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=2", "offsets.topic.replication.factor=1"}})
+	r.must(r.src.createTopic("t", 1, 1, "min.insync.replicas=2"))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	r.must(r.dst.Shutdown(r.dst.broker(2)))
+	const batches = 8 // more bytes than a leader appends before it waits for its followers
+	for range batches {
+		r.produce(r.src, "t", "a="+strings.Repeat("x", 900_000))
+	}
+	r.await(func() error {
+		if p := r.partition("t", 0); p.End != 1+batches || p.HighWatermark != 1 || !strings.Contains(p.Cause, "min.insync.replicas") {
+			return fmt.Errorf("the partition is %+v", p)
+		}
+		return nil
+	})
+	r.dst.Restart(r.dst.broker(2))
+	r.expect(r.promote(api.Promotion{}).Partitions[0].HighWatermark == 1+batches, "records are missing")
+}

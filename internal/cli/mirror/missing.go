@@ -46,7 +46,7 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 		}
 		name := *theirs.Topic
 		t, exists := ours[name]
-		missing := len(theirs.Partitions) - len(t.Partitions)
+		missing := max(len(theirs.Partitions), 1) - len(t.Partitions) // a topic with an error has none listed
 		switch {
 		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !included.MatchString(name) || excluded.MatchString(name)):
 		case !exists && isHere[name]:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/committed"
+	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
 // interruption is a failure to reach a partition's leader.
@@ -28,6 +29,7 @@ type reader struct {
 	client *admin.Client
 
 	leader                       int32
+	hasFullISR                   bool
 	start, stable, highWatermark int64
 }
 
@@ -82,15 +84,22 @@ func (r *reader) askLeader(ctx context.Context, req kmsg.Request) (kmsg.Response
 	return resp, nil
 }
 
-// logEnd returns the leader's log end offset, which includes the records that are not committed. A broker that does
-// not reveal it gives the high watermark.
-func (r *reader) logEnd(ctx context.Context) int64 {
+// logEnd returns the leader's log end offset, which includes the records that are not committed. If the broker
+// refuses such requests, the high watermark stands for it, but only while no replica is outside the ISR.
+func (r *reader) logEnd(ctx context.Context) (int64, error) {
 	debugging := r.Reader
 	debugging.MayBeFollower = true
-	if w, err := debugging.LeaderWatermarks(ctx); err == nil {
-		return w.High
+	w, err := debugging.LeaderWatermarks(ctx)
+	var code *kerr.Error
+	switch isRefused := errors.As(err, &code) && source.RefusesLogEnd(code.Code); {
+	case isRefused && r.hasFullISR:
+		return r.highWatermark, nil
+	case isRefused:
+		return 0, fmt.Errorf("%s hides its log end offset and has a replica outside the ISR, so it may have records that it cannot commit", r.Name)
+	case err != nil:
+		return 0, fmt.Errorf("the log end offset is unknown: %w", err)
 	}
-	return r.highWatermark
+	return w.High, nil
 }
 
 // open finds the partition's leader and its offsets.
@@ -106,7 +115,7 @@ func (r *reader) open(ctx context.Context) error {
 		}
 		for _, p := range t.Partitions {
 			if p.Partition == r.Partition {
-				r.TopicID, r.leader = t.TopicID, p.Leader
+				r.TopicID, r.leader, r.hasFullISR = t.TopicID, p.Leader, len(p.ISR) >= len(p.Replicas)
 			}
 		}
 	}

@@ -197,13 +197,18 @@ const commitPatience = 2 * time.Second
 
 // checkUncommitted fails if the source has records that no consumer can read, as after acks=1 writes below its min ISR.
 func (c *comparison) checkUncommitted(ctx context.Context) error {
-	end := c.theirs.logEnd(ctx)
+	end, err := c.theirs.logEnd(ctx)
+	if err != nil {
+		return err
+	}
 	for deadline := time.Now().Add(commitPatience); end > c.theirs.highWatermark; time.Sleep(commitPatience / 20) {
 		w, err := c.theirs.LeaderWatermarks(ctx)
-		if err != nil || w.High > c.theirs.highWatermark {
+		switch hasMoved := w.High > c.theirs.highWatermark; {
+		case err == nil && hasMoved && c.isPromoted:
+			return interruption{errors.New("the source still takes records")}
+		case err != nil || hasMoved:
 			return err
-		}
-		if time.Now().After(deadline) {
+		case time.Now().After(deadline):
 			return fmt.Errorf("the source has %d offsets that it has not committed; check whether it is below its min ISR", end-w.High)
 		}
 	}

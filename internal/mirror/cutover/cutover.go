@@ -36,6 +36,8 @@ type Clusters struct {
 	Purpose Purpose
 	// IsClosed is set if the mirror takes no new topics.
 	IsClosed bool
+	// IsThrottled is set if the mirror has a throttle of its own.
+	IsThrottled bool
 	// QuietMs is for how long no record may have arrived.
 	QuietMs int64
 	// Unread is why the source has not been read at all, and UnreadRemedy what ends that.

@@ -28,8 +28,9 @@ type Topic struct {
 	// Problem is why the mirror cannot create the topic, or cannot follow its partitions and settings.
 	Problem string
 	// Lost is why the source no longer shows the topic that was copied. IsRecreated is set if it has another of that name.
-	Lost        string
-	IsRecreated bool
+	// IsUnread is set if it has responded with an error instead, so it may still have the topic.
+	Lost                  string
+	IsRecreated, IsUnread bool
 
 	Destination []api.Partition
 	Source      []SourcePartition // empty if the source was not read
@@ -48,7 +49,7 @@ type SourcePartition struct {
 	Start, HighWatermark, End int64
 	// ShrunkISR is the size of the ISR if a replica is outside it, and otherwise 0.
 	ShrunkISR int
-	// Unread is why HighWatermark is unknown.
+	// Unread is why HighWatermark is unknown. If only End is, the source refuses to reveal it.
 	Unread string
 }
 
@@ -113,7 +114,7 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 func (c *comparison) compareRecords(p api.Partition, at SourcePartition) {
 	records, producers := c.about(api.KindRecords, p.Topic, ""), c.about(api.KindProducers, p.Topic, "")
 	watch, stop := "watch it with "+c.command("describe"), "stop the source's producers"
-	producer := "a producer without an id"
+	behind, producer := fmt.Sprintf("%s is %d offsets behind", p.Name(), at.HighWatermark-p.HighWatermark), "a producer without an id"
 	if p.LastProducer >= 0 {
 		producer = fmt.Sprint("producer ", p.LastProducer)
 	}
@@ -122,8 +123,16 @@ func (c *comparison) compareRecords(p api.Partition, at SourcePartition) {
 		records.block(watch, "%s is %s", p.Name(), strings.TrimSuffix(p.State+": "+p.Cause, ": "))
 	case at.HighWatermark < 0:
 		records.block("repair the source", "the end of %s at the source is unknown: %s", p.Name(), at.Unread)
+	case p.HighWatermark < at.HighWatermark && p.Cause != "":
+		records.block("remove that limit, or wait and "+watch, "%s: %s", behind, p.Cause)
+	case p.HighWatermark < at.HighWatermark && p.End >= at.HighWatermark:
+		records.block(watch, "%s, which the destination's followers have yet to replicate", behind)
+	case p.HighWatermark < at.HighWatermark && c.IsThrottled:
+		records.block("raise it with "+c.command("alter")+" --throttle, or wait and "+watch, "%s, and the mirror has a throttle", behind)
 	case p.HighWatermark < at.HighWatermark:
-		records.block(stop+", and "+watch, "%s is %d offsets behind; its last records are from %s", p.Name(), at.HighWatermark-p.HighWatermark, producer)
+		records.block(stop+", and "+watch, "%s; its last records are from %s", behind, producer)
+	case p.End == at.HighWatermark && p.IdleMs < c.QuietMs && (p.Cause != "" || c.IsThrottled):
+		producers.block("wait, and "+stop+" if any still run", "%s was last copied %s ago, which is less than the quiet time", p.Name(), seconds(p.IdleMs))
 	case p.End != at.HighWatermark || p.IdleMs < c.QuietMs:
 		producers.block(stop, "%s has not been quiet for long enough; its last records are from %s", p.Name(), producer)
 	case len(p.Open) > 0:
@@ -167,6 +176,11 @@ func (c *comparison) comparePromoted(t *Topic, copyAgain string) {
 	case t.IsRecreated:
 		c.about(api.KindTopics, t.Name, "").block("save its records, and "+copyAgain,
 			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
+	case t.IsUnread:
+		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, "repair the source", "the promoted topic %s was not compared: %s", t.Name, t.Lost)
+	case t.Lost != "" && !c.IsClosed:
+		c.about(api.KindUnchecked, t.Name, "").warn("if the source still has it, grant Describe on it to the mirror's user",
+			"the promoted topic %s was not compared: %s", t.Name, t.Lost)
 	case t.LeftBehind > 0:
 		// A rehearsal under load has to accept missing records, so that does not excuse them at the final promotion.
 		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted || !c.IsClosed, remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)

@@ -37,8 +37,17 @@ func (c *Cluster) Offsets(m *Metadata, partitions []Partition, timestamp int64, 
 	c.listOffsets(m, partitions, consumerID, timestamp, done)
 }
 
-// LogEnds asks the leaders for their log end offsets, which include the records that are not committed. A
-// source that does not know the request's replica id responds with its high watermarks, or with an error.
+// Hidden is the log end offset of a partition whose leader refuses to reveal it.
+const Hidden int64 = -2
+
+// RefusesLogEnd reports whether an error code of ListOffsets means that a source serves no request for a log end
+// offset. Any other is a failure, after which the offset is unknown.
+func RefusesLogEnd(code int16) bool {
+	return code == kerr.InvalidRequest.Code || code == kerr.UnsupportedVersion.Code || code == kerr.ClusterAuthorizationFailed.Code
+}
+
+// LogEnds asks the leaders for their log end offsets, which include the records that are not committed. A source that
+// does not know the request's replica id responds with its high watermarks, or refuses, which gives Hidden.
 func (c *Cluster) LogEnds(m *Metadata, partitions []Partition, done func(map[Partition]int64, error)) {
 	c.listOffsets(m, partitions, debuggingID, Latest, done)
 }
@@ -81,6 +90,8 @@ func (c *Cluster) listOffsets(m *Metadata, partitions []Partition, replicaID int
 						offsets[name] = p.Offset
 					} else if p.ErrorCode == kerr.None && timestamp >= 0 {
 						offsets[name] = math.MaxInt64
+					} else if replicaID == debuggingID && RefusesLogEnd(p.ErrorCode) {
+						offsets[name] = Hidden
 					} else {
 						err = fmt.Errorf("the source gives no offset for %s: %s", name, kerr.Name(p.ErrorCode))
 					}

@@ -3,23 +3,30 @@
 package mirror
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
-// TestMirrorsOfAnEarlierRelease has the binary that OTTLA_EARLIER names store a copying, a promoted and a failed-over topic,
-// and a paused mirror. This version continues them, also for the earlier tool, and the earlier release reads its state again.
-func TestMirrorsOfAnEarlierRelease(t *testing.T) {
+func earlierRelease(t *testing.T) string {
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
 		t.Skip("set OTTLA_EARLIER to the binary of an earlier release, as .ci/release upgrade does")
 	}
+	return earlier
+}
+
+// TestMirrorsOfAnEarlierRelease has the binary that OTTLA_EARLIER names store a copying, a promoted and a failed-over topic,
+// and a paused mirror. This version continues them, also for the earlier tool, and the earlier release reads its state again.
+func TestMirrorsOfAnEarlierRelease(t *testing.T) {
+	earlier := earlierRelease(t)
 	old, target := servertest.New(t), servertest.New(t, quickRestart...)
 	servertest.Run(t, "", earlier, "storage", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAg", "-c", old.Properties, "--standalone")
 	servertest.Run(t, "", earlier, "storage", "format", "-t", servertest.ClusterID, "-c", target.Properties, "--standalone")
@@ -70,4 +77,125 @@ func TestMirrorsOfAnEarlierRelease(t *testing.T) {
 	write("paused", 2)
 	tool(earlier, "mirror promote --mirror p --quiet-time 0s --timeout 1m", "Topics now writable: 1")
 	joinAndRead(t, target.Bootstrap, "g", "paused", 2, 3).Close()
+}
+
+// upgrade is a destination of three nodes, which start with the earlier release, and a source with one record in each topic.
+type upgrade struct {
+	*trio
+	earlier, sourceAddress string
+	source                 *kgo.Client
+}
+
+func newUpgrade(t *testing.T, topics ...string) *upgrade {
+	u := &upgrade{earlier: earlierRelease(t), trio: newTrio(t, (*servertest.Cluster).Launch)}
+	old := servertest.New(t)
+	servertest.Run(t, "", u.earlier, "storage", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAg", "-c", old.Properties, "--standalone")
+	old.Start(t)
+	u.sourceAddress, u.source = old.Bootstrap, shop.Client(t, old.Bootstrap)
+	servertest.UseStaticQuorum(t, u.nodes)
+	for _, n := range u.nodes {
+		n.Set(t, "broker.session.timeout.ms=30000") // a killed broker stays unfenced for that long
+		n.Program = u.earlier
+		servertest.Run(t, "", u.earlier, "storage", "format", "-t", servertest.ClusterID, "-c", n.Properties)
+	}
+	u.start(0, 1, 2)
+	u.awaitBrokers(3)
+	for _, topic := range topics {
+		shop.CreateTopic(t, u.source, topic, 1)
+		u.write(topic, 0)
+	}
+	return u
+}
+
+// write adds the record with an offset to the source, where group g then stands at it.
+func (u *upgrade) write(topic string, offset int64) {
+	shop.Check(u.t, u.source.ProduceSync(u.t.Context(), &kgo.Record{Topic: topic, Value: fmt.Append(nil, offset)}).FirstErr())
+	shop.Commit(u.t, u.source, "g", topic, offset)
+}
+
+// try runs a subcommand against the first node, and fails unless the output has a text.
+func (u *upgrade) try(args, want string) error {
+	out, _ := servertest.Ottla(u.t, append(strings.Fields("mirror "+args), "--bootstrap-server", u.nodes[0].Bootstrap)...)
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+		return fmt.Errorf("mirror %s does not say %q:\n%s", args, want, out)
+	}
+	return nil
+}
+
+func (u *upgrade) await(args, want string) {
+	u.t.Helper()
+	shop.Eventually(u.t, func() error { return u.try(args, want) })
+}
+
+// TestTopicsThatAnEarlierReleaseHasSealed interrupts its failovers with a broker that does not respond. After the upgrade,
+// each way out of that phase must work.
+func TestTopicsThatAnEarlierReleaseHasSealed(t *testing.T) {
+	topics := []string{"promoted", "failed", "resumed"}
+	u := newUpgrade(t, topics...)
+	for _, name := range topics {
+		u.await("create --topics "+name+" --mirror "+name+" --source "+u.sourceAddress, "Created")
+		u.await("describe --mirror "+name, " 1 1 0 ")
+	}
+	u.servers[2].Kill()
+	for _, name := range topics {
+		u.await("failover --timeout 0s --mirror "+name, "broker 3")
+	}
+	for i, n := range u.nodes {
+		u.servers[i].Kill()
+		n.Program = servertest.Binary(t)
+		n.Set(t, "broker.session.timeout.ms=2000")
+	}
+	u.start(0, 1, 2)
+	u.awaitBrokers(3)
+	destination := shop.Client(t, u.bootstrap())
+	for _, name := range topics {
+		u.write(name, 1)
+		u.await("describe --mirror "+name, name+"-0 promoting")
+		if err := destination.ProduceSync(t.Context(), &kgo.Record{Topic: name}).FirstErr(); err == nil {
+			t.Errorf("the sealed topic %s is writable", name)
+		}
+	}
+	shop.Check(t, u.try("promote --quiet-time 0s --timeout 1m --mirror promoted", "Topics now writable: 1"))
+	joinAndRead(t, u.bootstrap(), "g", "promoted", 1, 2).Close()
+	shop.Check(t, u.try("failover --timeout 1m --mirror failed", "failed-0 ends at offset 1"))
+	shop.Check(t, destination.ProduceSync(t.Context(), &kgo.Record{Topic: "failed"}).FirstErr())
+	shop.Check(t, u.try("resume --mirror resumed", ""))
+	u.await("describe --mirror resumed", " 2 2 0 ")
+	shop.Check(t, u.try("verify --mirror resumed", "1 equal"))
+}
+
+// TestPromotionBesideCoordinatorsOfAnEarlierRelease promotes in the middle of a rolling upgrade. That needs no flag, and
+// is refused only for a group that would lose its position.
+func TestPromotionBesideCoordinatorsOfAnEarlierRelease(t *testing.T) {
+	u := newUpgrade(t, "t", "other")
+	groups := []string{"g0", "g1", "g2"} // one for each partition of __consumer_offsets
+	commit := func(offset int64) {
+		for _, group := range groups {
+			shop.Commit(t, u.source, group, "t", offset)
+		}
+	}
+	commit(0)
+	u.await("create --topics .* --mirror m --source "+u.sourceAddress, "Created")
+	u.await("promote --quiet-time 0s --timeout 1m --mirror m --topic other", "Topics now writable: 1")
+	u.servers[0].Stop(t) // the other nodes take over its groups
+	u.nodes[0].Program = servertest.Binary(t)
+	u.start(0)
+	u.awaitBrokers(3)
+
+	member := joinAndRead(t, u.bootstrap(), "g", "other", 0, 1)
+	u.write("t", 1)
+	commit(2)
+	const promote = "promote --quiet-time 0s --mirror m --timeout "
+	u.await(promote+"0s", `group "g" is at offset 0 of t-0 at the destination, and at 1 at the source`)
+	member.Close()
+	u.await("plan --quiet-time 0s --mirror m", "Groups compared: 4. Findings that block a promotion: 0.")
+	shop.Check(t, u.try(promote+"1m", "Topics now writable: 1"))
+	joinAndRead(t, u.bootstrap(), "g", "t", 1, 2).Close()
+	admin := kadm.NewClient(shop.Client(t, u.bootstrap()))
+	for _, group := range groups {
+		offsets, err := admin.FetchOffsets(t.Context(), group)
+		if copied, _ := offsets.Lookup("t", 0); err != nil || copied.At != 2 {
+			t.Errorf("group %s is at offset %d, %v", group, copied.At, err)
+		}
+	}
 }
