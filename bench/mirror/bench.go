@@ -34,6 +34,7 @@ var quickDeletion = []string{"log.segment.delete.delay.ms=100", "log.retention.c
 type bench struct {
 	options
 	ottla, kafka *beside.Kind
+	other        *beside.Kind // the binary of -other
 	dir          string
 	out          *beside.Figures
 	results      results
@@ -48,7 +49,7 @@ type bench struct {
 type node struct {
 	*beside.Node
 	host  *zones.Host
-	http  string // the address of its profiles
+	http  string // the address of its metrics and profiles, if it serves them
 	admin *kadm.Client
 }
 
@@ -94,7 +95,7 @@ func (b *bench) start(ctx context.Context, k *beside.Kind, h *zones.Host, settin
 		"listeners=PLAINTEXT://" + addr + ",CONTROLLER://" + controller, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"offsets.topic.replication.factor=1",
 	})
-	if b.profiles != "" && k.Name == b.ottla.Name {
+	if (b.profiles != "" || h == b.far) && k.Name == b.ottla.Name {
 		settings = append(settings, "ottla.http.listener="+n.http, "ottla.http.pprof.enable=true")
 	}
 	var err error
@@ -170,13 +171,19 @@ func (n *node) client(h *zones.Host, o ...kgo.Opt) (*kgo.Client, error) {
 
 // mirror runs a subcommand of ottla mirror against a node.
 func (b *bench) mirror(n *node, args ...string) error {
+	_, err := b.mirrorOutput(n, args...)
+	return err
+}
+
+func (b *bench) mirrorOutput(n *node, args ...string) (out []byte, err error) {
 	cmd := b.ottla.Tool(slices.Concat([]string{"mirror"}, args, []string{"--mirror", "bench", "--bootstrap-server", n.Addr})...)
-	return n.host.Do(func() error {
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("mirror %s: %w: %s", args[0], err, out)
+	err = n.host.Do(func() (err error) {
+		if out, err = cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("mirror %s: %w: %.2000s", args[0], err, out)
 		}
 		return nil
 	})
+	return out, err
 }
 
 func (b *bench) createMirror(from, to *node, topics string) error {
@@ -198,14 +205,22 @@ func (b *bench) profile(n *node, path, name string) {
 	if b.profiles == "" {
 		return
 	}
-	client := http.Client{Transport: &http.Transport{DialContext: n.host.Dial, DisableKeepAlives: true}, Timeout: time.Minute}
-	resp, err := client.Get("http://" + n.http + "/debug/pprof/" + path)
+	data, err := n.get("/debug/pprof/" + path)
 	if err == nil {
-		defer resp.Body.Close()
-		data, readErr := io.ReadAll(resp.Body)
-		err = errors.Join(readErr, os.WriteFile(filepath.Join(b.profiles, name+".pprof"), data, 0o644))
+		err = os.WriteFile(filepath.Join(b.profiles, name+".pprof"), data, 0o644)
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "  profile %s: %v\n", name, err)
 	}
+}
+
+// get returns a page of the node's HTTP listener.
+func (n *node) get(path string) ([]byte, error) {
+	client := http.Client{Transport: &http.Transport{DialContext: n.host.Dial, DisableKeepAlives: true}, Timeout: time.Minute}
+	resp, err := client.Get("http://" + n.http + path)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(resp.Body)
 }

@@ -17,6 +17,10 @@ const (
 	farMirror    = "80 ms: mirror"
 	farConsumer  = "80 ms: consumer"
 	farLag       = "80 ms, 1,000 records/s: p99 lag"
+	offsetsAge   = "80 ms, many groups: highest age of the offsets"
+	planTime     = "80 ms, many groups: plan"
+	rateRatio    = "other: rate, this binary / the other"
+	cpuRatio     = "other: CPU time, this binary / the other"
 	idleMemory   = "%d idle partitions: added memory"
 	idleCPU      = "%d idle partitions: added CPU time"
 )
@@ -49,6 +53,10 @@ func (r results) printTargets(idle int) {
 	judge(mirrorRate, ">=", 0.7*r.median(consumerRate), "70% of the consumer")
 	judge(farMirror, ">=", 5*r.median(farConsumer), "5 x the consumer")
 	judge(farLag, "<=", 200, "ms")
+	judge(offsetsAge, "<=", 15, "s")
+	judge(planTime, "<=", 30, "s")
+	judge(rateRatio, ">=", 0.9, "of the other binary")
+	judge(cpuRatio, "<=", 1.1, "of the other binary")
 	judge(fmt.Sprintf(idleMemory, 10_000), "<=", 100, "MB")
 	judge(fmt.Sprintf(idleCPU, 10_000), "<=", 3, "% of a core")
 	for _, figure := range []string{idleMemory, idleCPU} {
