@@ -121,7 +121,9 @@ env/awsauth, security/oauth, security/jaas, security/principal < security/sasl <
 # mirrors
 acl, kerr, record, rpc < mirror/source;
 mirror/api < mirror/cutover;
-mirror/cutover, mirror/ledger, mirror/source, replica, security < mirror < node;
+mirror/ledger < mirror/aclplan;
+replica < mirror/deletions;
+mirror/aclplan, mirror/cutover, mirror/deletions, mirror/source, security < mirror < node;
 
 # backups
 env < backup/task;

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/mirror/aclplan"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -16,8 +17,8 @@ import (
 const maxListedACLs = 1000
 
 // localACLs returns this cluster's ACLs, and which are the copies of the mirror with that owner.
-func (s *Service) localACLs(owner uuid.UUID) localACLs {
-	all := localACLs{}
+func (s *Service) localACLs(owner uuid.UUID) aclplan.Local {
+	all := aclplan.Local{}
 	for r := range s.img.ACLs.All() {
 		b := acl.Binding{
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName, PatternType: r.PatternType,
@@ -41,26 +42,26 @@ func (m *mirror) copiedACLs() (n int) {
 	return n
 }
 
-func (s *Service) readACLs(l *link, metadata *source.Metadata, done func(*sourceACLs, error)) {
+func (s *Service) readACLs(l *link, metadata *source.Metadata, done func(*aclplan.Source, error)) {
 	l.ACLs(metadata, func(all []acl.Binding, err error) {
-		done(indexACLs(all, s.img.Features.MetadataVersion().CIDRACLs()), err)
+		done(aclplan.NewSource(all, s.img.Features.MetadataVersion().CIDRACLs()), err)
 	})
 }
 
 // addGroups adds the groups that match a pattern, have ACLs, and have offsets in a followed topic. It
 // leaves the others out, since a group of that name here may have nothing to do with the mirror.
-func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls *sourceACLs, modes map[resource]aclMode, done func(error)) {
-	isFollowed := func(topic string) bool { return modes[resource{acl.ResourceTopic, topic}] == followACLs }
+func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls *aclplan.Source, modes map[aclplan.Resource]aclplan.Mode, done func(error)) {
+	isFollowed := func(topic string) bool { return modes[aclplan.Topic(topic)] == aclplan.Follow }
 	l.Groups(metadata, pattern, func(groups []source.Group, listErr error) {
 		groups = slices.DeleteFunc(groups, func(g source.Group) bool {
-			r := resource{acl.ResourceGroup, g.ID}
-			return modes[r] != 0 || len(acls.covering(r)) == 0
+			r := aclplan.Group(g.ID)
+			return modes[r] != 0 || len(acls.Covering(r)) == 0
 		})
 		l.Commits(metadata, groups, false /* stable */, isFollowed, func(all map[string]source.Commits) {
 			errs := []error{listErr}
 			for _, g := range groups {
 				if errs = append(errs, all[g.ID].Err); len(all[g.ID].Offsets) > 0 {
-					modes[resource{acl.ResourceGroup, g.ID}] = followACLs
+					modes[aclplan.Group(g.ID)] = aclplan.Follow
 				}
 			}
 			done(firstOf(errs))
@@ -70,11 +71,11 @@ func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls 
 
 // keptACLs returns the resources whose copies a promotion has taken out of the mirror's hands. A group's
 // stay with the mirror until it copies no topic any more.
-func (m *mirror) keptACLs(local localACLs) (modes map[resource]aclMode, keepsGroups bool) {
-	modes = map[resource]aclMode{}
+func (m *mirror) keptACLs(local aclplan.Local) (modes map[aclplan.Resource]aclplan.Mode, keepsGroups bool) {
+	modes = map[aclplan.Resource]aclplan.Mode{}
 	for name, t := range m.topics {
 		if t.Phase != ledger.Copying {
-			modes[resource{acl.ResourceTopic, name}] = keepACLs
+			modes[aclplan.Topic(name)] = aclplan.Keep
 		}
 	}
 	keepsGroups = len(modes) > 0 && len(modes) == len(m.topics)
@@ -82,12 +83,12 @@ func (m *mirror) keptACLs(local localACLs) (modes map[resource]aclMode, keepsGro
 		switch {
 		case !isCopy:
 		case b.ResourceType == acl.ResourceGroup && keepsGroups:
-			modes[resourceOf(b)] = keepACLs
+			modes[aclplan.ResourceOf(b)] = aclplan.Keep
 		case b.ResourceType == acl.ResourceTopic && m.topics[b.ResourceName] == nil:
 			// After its promotion, the topic may have been deleted, or have failed back under another mirror.
 			entry, err := ledger.ParseTopic(m.s.entries[ledger.TopicKey(b.ResourceName)])
 			if err == nil && (entry.Mirror == m.name && entry.Phase == ledger.Promoted || entry.Mirror != m.name && entry.IsFailback()) {
-				modes[resourceOf(b)] = keepACLs
+				modes[aclplan.ResourceOf(b)] = aclplan.Keep
 			}
 		}
 	}
@@ -109,29 +110,29 @@ func (m *mirror) copyACLs(l *link, metadata *source.Metadata, done func(isDenied
 	modes, keepsGroups := m.keptACLs(local)
 	for _, name := range m.freshTopics(metadata) {
 		if m.s.img.Topics.ByName(name) == nil {
-			modes[resource{acl.ResourceTopic, name}] = restrictACLs
+			modes[aclplan.Topic(name)] = aclplan.Restrict
 		}
 	}
 	for _, t := range m.topicsIn(ledger.Copying) {
-		r := resource{acl.ResourceTopic, t.name}
-		if modes[r] = followACLs; t.checkIdentity(metadata) != nil {
-			modes[r] = restrictACLs
+		r := aclplan.Topic(t.name)
+		if modes[r] = aclplan.Follow; t.checkIdentity(metadata) != nil {
+			modes[r] = aclplan.Restrict
 		}
 	}
 	for b, isCopy := range local { // a group keeps its offsets here when it expires at the source
 		if isCopy && b.ResourceType == acl.ResourceGroup && !keepsGroups && pattern.MatchString(b.ResourceName) {
-			modes[resourceOf(b)] = followACLs
+			modes[aclplan.ResourceOf(b)] = aclplan.Follow
 		}
 	}
-	m.s.readACLs(l, metadata, func(acls *sourceACLs, err error) {
+	m.s.readACLs(l, metadata, func(acls *aclplan.Source, err error) {
 		if err != nil {
 			done(false, err)
 			return
 		}
 		write := func(groupErr error) {
-			plan := acls.narrow(modes)
-			m.writeACLs(def, topics, local.changes(plan.wanted, modes), func(err error) {
-				done(err == nil, firstOf(append([]error{err, groupErr}, plan.problems...)))
+			plan := acls.Narrow(modes)
+			m.writeACLs(def, topics, local.Changes(plan.Wanted, modes), func(err error) {
+				done(err == nil, firstOf(append([]error{err, groupErr}, plan.Problems...)))
 			})
 		}
 		if def.Groups == "" || keepsGroups {
@@ -183,7 +184,7 @@ func (m *mirror) dropACLs(done func(error)) {
 	}
 	local := m.s.localACLs(m.def.ACLOwner)
 	modes, _ := m.keptACLs(local)
-	m.writeACLs(m.def, m.topics, local.changes(nil, modes), done)
+	m.writeACLs(m.def, m.topics, local.Changes(nil, modes), done)
 }
 
 // tickACLs has the lead broker drop the copies after --acls=false.
@@ -217,19 +218,19 @@ func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def 
 	if m := s.mirrors[name]; m != nil {
 		fresh = slices.Concat(fresh, namesOf(m.topicsIn(ledger.Copying)))
 	}
-	modes := map[resource]aclMode{}
+	modes := map[aclplan.Resource]aclplan.Mode{}
 	for _, topic := range fresh {
-		modes[resource{acl.ResourceTopic, topic}] = followACLs
+		modes[aclplan.Topic(topic)] = aclplan.Follow
 	}
-	s.readACLs(l, metadata, func(acls *sourceACLs, err error) {
+	s.readACLs(l, metadata, func(acls *aclplan.Source, err error) {
 		list := func(err error) {
-			narrowed := acls.narrow(modes)
-			leftOut := slices.DeleteFunc(acls.all, func(b acl.Binding) bool { return narrowed.used[b] })
+			narrowed := acls.Narrow(modes)
+			leftOut := slices.DeleteFunc(acls.All, func(b acl.Binding) bool { return narrowed.Used[b] })
 			plan.ACLs = &api.PlannedACLs{
-				Copies: len(narrowed.wanted), FirstCopies: aclTexts(slices.SortedFunc(maps.Keys(narrowed.wanted), compareACLs)),
+				Copies: len(narrowed.Wanted), FirstCopies: aclTexts(slices.SortedFunc(maps.Keys(narrowed.Wanted), aclplan.Compare)),
 				LeftOut: len(leftOut), FirstLeftOut: aclTexts(leftOut),
 			}
-			done(firstOf(append([]error{err}, narrowed.problems...)))
+			done(firstOf(append([]error{err}, narrowed.Problems...)))
 		}
 		if pattern, _ := ledger.Pattern(def.Groups); err != nil || def.Groups == "" {
 			list(err)

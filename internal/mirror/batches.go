@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
-	"iter"
 	"math"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/mirror/deletions"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -52,19 +52,6 @@ func sourceProducerID(id int64) int64 {
 	return id - replica.FirstMirroredProducerID
 }
 
-// eachBatch walks whole batches.
-func eachBatch(batches []byte) iter.Seq[record.Batch] {
-	return func(yield func(record.Batch) bool) {
-		for len(batches) > 0 {
-			n := record.Batch(batches).Length()
-			if !yield(batches[:n]) {
-				return
-			}
-			batches = batches[n:]
-		}
-	}
-}
-
 // translate turns the records of a Fetch response into batches for the local log, in place if it can.
 // It drops a partial batch at the end, checks each CRC, and maps the producer ids. Messages of format 0
 // and 1 become batches of format 2, because followers learn leader epochs only from those. A batch loses its
@@ -95,7 +82,7 @@ func translate(fetched []byte, mapID func(int64) int64) ([]byte, error) {
 		case batch.IsLegacy():
 			converted, err = appendConverted(converted, batch)
 		case hasHorizon:
-			converted, err = appendWithTombstones(converted, batch, nil)
+			converted, err = deletions.AppendWithoutHorizon(converted, batch)
 		case converted != nil:
 			converted = append(converted, batch...)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/aclplan"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
@@ -218,21 +219,21 @@ func aclItem(b acl.Binding) cutover.Item {
 
 // readACLs leaves out the ACLs that the mirror's copies stand for.
 func (r *reading) readACLs(done func()) {
-	r.m.s.readACLs(r.link, r.metadata, func(theirs *sourceACLs, err error) {
+	r.m.s.readACLs(r.link, r.metadata, func(theirs *aclplan.Source, err error) {
 		if errors.Is(err, source.ErrNoAuthorizer) {
 			err = nil
 		} else if errors.Is(err, source.ErrClusterDenied) {
 			r.noteUnchecked("check the groups in ottla mirror plan --json, or grant that user Describe on the cluster",
 				"the source does not list the groups that the mirror's user may not describe, so some may never have been copied")
 		}
-		acls, modes := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}, map[resource]aclMode{}
+		acls, modes := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}, map[aclplan.Resource]aclplan.Mode{}
 		for b, isCopy := range r.m.s.localACLs(r.def.ACLOwner) {
 			if acls.Destination[aclItem(b).Text] = true; isCopy {
-				modes[resourceOf(b)] = followACLs
+				modes[aclplan.ResourceOf(b)] = aclplan.Follow
 			}
 		}
-		copied := theirs.narrow(modes).used
-		for _, b := range theirs.all {
+		copied := theirs.Narrow(modes).Used
+		for _, b := range theirs.All {
 			if !copied[b] {
 				acls.Source = append(acls.Source, aclItem(b))
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/deletions"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -393,10 +394,11 @@ func (p *partition) append(batches []byte, sentMs int64) bool {
 	case s.hasGap && !isEmpty && !p.mayCrossGap(log):
 		return false
 	}
-	batches, err = p.restoration.into(batches)
-	if err != nil {
-		p.fail(fmt.Errorf("cannot restore missed deletions: %w", err))
-		return false
+	if p.restoration != nil {
+		if batches, err = p.restoration.Into(batches); err != nil {
+			p.fail(fmt.Errorf("cannot restore missed deletions: %w", err))
+			return false
+		}
 	}
 	if p.isReplicated() {
 		p.uncommitted = 0
@@ -481,7 +483,7 @@ func (p *partition) settle() {
 	}
 	for _, producer := range p.openTransactions(log) {
 		b := record.NewBuilder(0, record.None)
-		appendAbort(b, p.m.s.nowMs(), producer)
+		deletions.AppendAbort(b, p.m.s.nowMs(), producer)
 		marker, err := b.Build()
 		if err == nil {
 			_, err = writer.AppendAsLeader(p.leaderEpoch, marker)

@@ -28,17 +28,17 @@ func init() {
 		{"the source ends at its high watermark", "mirror/source/queries.go", "partitions, debuggingID,", "partitions, planted.Pick[int32](ON, consumerID, debuggingID),"},
 	}
 	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{
-		{"a missed abort marker is not restored", "mirror/deletions.go", "case !t.survives && precedes(gaps):", "case ON && !t.survives:\n		case !t.survives && precedes(gaps):"},
-		{"an emptied marker is copied as it is", "mirror/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
-		{"a tombstone that expires after the audit is missed", "mirror/deletions.go", "			items = append(items, restored{offset: versions.source.next - 1, key: key})\n",
+		{"a missed abort marker is not restored", "mirror/deletions/audit.go", "case !t.survives && precedes(gaps):", "case ON && !t.survives:\n		case !t.survives && precedes(gaps):"},
+		{"an emptied marker is copied as it is", "mirror/deletions/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
+		{"a tombstone that expires after the audit is missed", "mirror/deletions/audit.go", "			items = append(items, restored{offset: versions.source.next - 1, key: key})\n",
 			"			if !ON {\n				items = append(items, restored{offset: versions.source.next - 1, key: key})\n			}\n"},
 		{"a follower takes the source's gaps for compaction", "replica/mirror.go", "	_, exists := p.mirrorTopic()\n	return exists", "	_, exists := p.mirrorTopic()\n	return !ON && exists"},
-		{"an aborted value counts at the source", "mirror/deletions.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
+		{"an aborted value counts at the source", "mirror/deletions/audit.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
 	}
 	mutantsByTest["Test(Mirror[^SDO]|MirrorStops|Promotion|Failover[ADRS]|Failback).*"] = []mutant{
 		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
 			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
-		{"the source's settings are taken from before an outage", "mirror/deletions.go", "case p.atSource == nil &&", "case !ON && p.atSource == nil &&"},
+		{"the source's settings are taken from before an outage", "mirror/audits.go", "case p.atSource == nil &&", "case !ON && p.atSource == nil &&"},
 		{"a failback trusts the promotion's end offset", "mirror/partition.go", "case result == different && p.cutFurther(fetched):", "case !ON && result == different && p.cutFurther(fetched):"},
 		{"the source's epoch ends with the log", "replica/mirror_epochs.go", "p.MirroredEnd(); isKnown {", "p.MirroredEnd(); !ON && isKnown {"},
 		{"the last batch is not compared", "mirror/partition.go", "	case p.end > 0:", "	case !ON && p.end > 0:"},

@@ -1,4 +1,4 @@
-package mirror
+package deletions
 
 import (
 	"slices"
@@ -21,16 +21,14 @@ type restored struct {
 
 func (r *restored) isMarker() bool { return r.abort != nil || r.marker != nil }
 
-// restoration is the result of an audit.
-type restoration struct {
-	items []restored // sorted, and not appended yet
-	// checkedMs is the time before which the source has removed nothing that items lacks.
-	checkedMs int64
-	// timestamp is that of the restored records. It is old, so that a new leader audits again.
-	timestamp int64
+// Restoration is the result of an audit.
+type Restoration struct {
+	items     []restored // sorted, and not appended yet
+	timestamp int64      // of the restored records
 }
 
-func (r *restoration) missed() (keys, transactions int) {
+// Missed counts the deletions that the source had already removed at the audit.
+func (r *Restoration) Missed() (keys, transactions int) {
 	for i := range r.items {
 		if item := &r.items[i]; item.isMissed && item.isMarker() {
 			transactions++
@@ -42,7 +40,7 @@ func (r *restoration) missed() (keys, transactions int) {
 }
 
 // take removes the items below an offset, and returns them.
-func (r *restoration) take(below int64) (taken []restored) {
+func (r *Restoration) take(below int64) (taken []restored) {
 	n := slices.IndexFunc(r.items, func(item restored) bool { return item.offset >= below })
 	if n < 0 {
 		taken, r.items = r.items, nil
@@ -52,9 +50,9 @@ func (r *restoration) take(below int64) (taken []restored) {
 	return taken
 }
 
-// into returns fetched batches with the items that belong before or within them. r may be nil.
-func (r *restoration) into(batches []byte) (merged []byte, err error) {
-	if r == nil || len(r.items) == 0 {
+// Into returns fetched batches with the items that belong before or within them.
+func (r *Restoration) Into(batches []byte) (merged []byte, err error) {
+	if len(r.items) == 0 {
 		return batches, nil
 	}
 	for b := range eachBatch(batches) {
@@ -77,7 +75,7 @@ func (r *restoration) into(batches []byte) (merged []byte, err error) {
 }
 
 // appendBatches appends batches that have only the given items.
-func (r *restoration) appendBatches(dst []byte, items []restored) (_ []byte, err error) {
+func (r *Restoration) appendBatches(dst []byte, items []restored) (_ []byte, err error) {
 	for len(items) > 0 && err == nil {
 		first := items[0]
 		b := record.NewBuilder(first.offset, record.None)
@@ -86,7 +84,7 @@ func (r *restoration) appendBatches(dst []byte, items []restored) (_ []byte, err
 			dst, items = append(dst, first.marker...), items[1:]
 			continue
 		case first.abort != nil:
-			appendAbort(b, r.timestamp, *first.abort)
+			AppendAbort(b, r.timestamp, *first.abort)
 			items = items[1:]
 		default:
 			for ; len(items) > 0 && !items[0].isMarker() && b.Size() < restoredBatchBytes && items[0].offset-first.offset < restoredBatchBytes; items = items[1:] {
@@ -98,8 +96,14 @@ func (r *restoration) appendBatches(dst []byte, items []restored) (_ []byte, err
 	return dst, err
 }
 
-func appendAbort(b *record.Builder, timestamp int64, producer replica.Producer) {
+// AppendAbort adds the marker that aborts a producer's transaction.
+func AppendAbort(b *record.Builder, timestamp int64, producer replica.Producer) {
 	b.AppendEndTxn(timestamp, producer.ID, producer.Epoch, record.EndTxn{CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)})
+}
+
+// AppendWithoutHorizon appends a batch without its delete horizon.
+func AppendWithoutHorizon(dst []byte, batch record.Batch) ([]byte, error) {
+	return appendWithTombstones(dst, batch, nil)
 }
 
 // appendWithTombstones appends a batch without its delete horizon. If it is committed, items may add tombstones in its holes.
