@@ -24,7 +24,8 @@ func init() {
 		{"a group with members keeps an old offset", "mirror/cutover/groups.go", "case o.Destination < least:", "case !(ON && g.IsInUse) && o.Destination < least:"},
 		{"a member that has read nothing owns the offsets", "mirror/cutover/groups.go", "	case e.LastCopy == e.Offset:",
 			"	case ON && e.IsUsed:\n		return api.ByConsumer\n	case e.LastCopy == e.Offset:"},
-		{"a hidden group counts as expired", "mirror/groups.go", "if !isComplete {", "if ON || !isComplete {"},
+		{"a hidden group counts as expired", "mirror/groups.go", "			theirs := all[g.ID]\n",
+			"			theirs := all[g.ID]\n			if ON && !g.isListed {\n				theirs = source.Commits{}\n			}\n"},
 		{"the source ends at its high watermark", "mirror/source/queries.go", "partitions, debuggingID,", "partitions, planted.Pick[int32](ON, consumerID, debuggingID),"},
 	}
 	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{

@@ -85,6 +85,9 @@ func buildMutants(t *testing.T) (binary string) {
 			end := regexp.MustCompile(`(?m)^package \w+$`).FindIndex(text)[1]
 			changed[path] = string(text[:end]) + "\n\nimport \"github.com/ottla-io/ottla/internal/planted\"" + string(text[end:])
 		}
+		if !strings.Contains(changed[path], m.old) {
+			t.Fatalf("another mutant has taken the place of %q", m.name)
+		}
 		changed[path] = strings.Replace(changed[path], m.old, strings.ReplaceAll(m.new, "ON", fmt.Sprintf("planted.Is(%q)", m.name)), 1)
 	}
 	home, err := filepath.Abs("../planted/planted.go")
