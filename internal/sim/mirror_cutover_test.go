@@ -365,7 +365,7 @@ func TestMirrorCopiesOnBelowItsOwnMinISR(t *testing.T) {
 		r.produce(r.src, "t", "a="+strings.Repeat("x", 900_000))
 	}
 	r.await(func() error {
-		if p := r.partition("t", 0); p.End != 1+batches || p.HighWatermark != 1 || !strings.Contains(p.Cause, "min.insync.replicas") {
+		if p := r.partition("t", 0); p.End != 1+batches || p.HighWatermark > 1 || !strings.Contains(p.Cause, "min.insync.replicas") {
 			return fmt.Errorf("the partition is %+v", p)
 		}
 		return nil

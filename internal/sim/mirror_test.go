@@ -398,7 +398,7 @@ func tableOf(lines []string) (table []string) {
 }
 
 func TestMirrorThrottleAndLargeCopy(t *testing.T) {
-	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=2"}})
+	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=2", "replica.lag.time.max.ms=30000"}})
 	r.must(r.src.createTopic("t", 1, 1))
 	const batches, batchBytes = 24, 500_000
 	for range batches {
@@ -419,7 +419,7 @@ func TestMirrorThrottleAndLargeCopy(t *testing.T) {
 	lag := r.dst.broker(p.Leader).node.Mirrors().Lags()[0]
 	r.expect(lag.Offsets >= p.Lag && lag.Offsets < batches && lag.Longest > time.Second, "the metrics have %+v", lag)
 
-	// Without its follower, the leader must not run ahead.
+	// The leader must not run ahead of a follower in the ISR.
 	follower := r.dst.broker(3 - p.Leader)
 	r.Cut(follower.name, r.dst.broker(p.Leader).name)
 	r.await(func() error {

@@ -280,6 +280,11 @@ func TestSourceBelowItsMinISR(t *testing.T) {
 	leader := old.Leader("t", 0)
 	expect(t, target, "create --topics t --source "+old.BootstrapServers(), 0)
 	expect(t, target, "promote --accept typo", 1, "use topics, records")
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(expect(t, target, "describe", 0), "t-0"); {
+		if time.Now().After(deadline) {
+			t.Fatal("the mirror has not created the topic")
+		}
+	}
 	for _, broker := range old.Brokers() {
 		if broker != leader {
 			broker.Stop()
