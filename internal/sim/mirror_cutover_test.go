@@ -339,7 +339,7 @@ func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
 	r.expect(age() > 59*time.Second, "the offsets are %v old", age())
 }
 
-func TestMirrorDefersRiskySettingsToAPlannedPromotion(t *testing.T) {
+func TestPromotionSetsWhatWouldHarmAStandby(t *testing.T) {
 	const unclean = "unclean.leader.election.enable"
 	for force, want := range map[bool]string{false: "true", true: ""} {
 		r := newMirroredTopic(t, nil, unclean+"=false", "preallocate=true")
