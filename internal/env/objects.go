@@ -55,6 +55,8 @@ type ObjectInfo struct {
 type ObjectStoreOptions struct {
 	UploadBytesPerSecond int64 // the limit for all uploads together; 0 for none
 	Rand                 Rand  // for the jitter of retries; nil retries at once
+	// KeepsCPU is for a process that serves no clients. Otherwise an upload yields the CPU to waiting threads.
+	KeepsCPU bool
 	// OnDelay, if set, is called for a failure that does not end its request: the store retries,
 	// keeps waiting, or keeps using its current credentials. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)

@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Open returns the store at a URL, whose keys are relative to the URL's path. properties are those
+// Open returns a tool's store at a URL, whose keys are relative to the URL's path. properties are those
 // of config.ParseStore. Both they and onDelay may be nil.
 func Open(e env.Env, url string, properties map[string]string, onDelay func(env.ObjectVerb, error)) (env.ObjectStore, error) {
 	r, err := config.ParseStore(url, properties)
@@ -24,7 +24,9 @@ func Open(e env.Env, url string, properties map[string]string, onDelay func(env.
 	if onDelay == nil {
 		onDelay = func(env.ObjectVerb, error) {}
 	}
-	store, err := e.OpenObjectStore(Options(e, r, onDelay))
+	o := Options(e, r, onDelay)
+	o.KeepsCPU = true
+	store, err := e.OpenObjectStore(o)
 	if err != nil {
 		return nil, err
 	}

@@ -17,13 +17,13 @@ const (
 // parkedFetch is a request for which no piece has arrived yet.
 type parkedFetch struct {
 	req     *protocol.FetchRequest
-	respond func(resp protocol.Response, size int)
+	respond func(response)
 	timer   env.Timer
 }
 
 // fetch responds once it has records or an error for some partition, so a slow store times no request out.
 // It opens no fetch session.
-func (r *reader) fetch(req *protocol.FetchRequest, respond func(protocol.Response, int)) {
+func (r *reader) fetch(req *protocol.FetchRequest, respond func(response)) {
 	f := &parkedFetch{req: req, respond: respond}
 	isUrgent := false
 	r.eachPartition(req, func(p *partition, offset int64) {
@@ -60,12 +60,14 @@ func (r *reader) respond(f *parkedFetch) {
 	}
 	resp, size := &protocol.FetchResponse{}, 0
 	room := min(int(f.req.MaxBytes), maxResponseBytes)
+	out := response{body: resp}
 	var sent []*read
 	for i, t := range f.req.Topics {
 		topic := protocol.FetchResponseFetchableTopicResponse{Topic: t.Topic, TopicId: t.TopicId}
 		for _, asked := range t.Partitions {
 			d := protocol.NewFetchResponsePartitionData()
 			d.PartitionIndex, d.Records = asked.Partition, []byte{}
+			var records [][]byte
 			p := r.topic(&f.req.Topics[i]).partition(asked.Partition)
 			switch offset := asked.FetchOffset; {
 			case p == nil:
@@ -73,10 +75,10 @@ func (r *reader) respond(f *parkedFetch) {
 			case offset < p.Start || offset > p.end():
 				d.ErrorCode = kerr.OffsetOutOfRange.Code
 			case offset >= p.Current.End:
-				d.Records = p.markersFrom(offset, r.plan.TimeMs)
+				records = [][]byte{p.markersFrom(offset, r.plan.TimeMs)}
 			case size == 0 || size < room:
 				taken := r.take(p, offset, room-size)
-				d.Records, sent = p.recordsOf(taken, offset), append(sent, taken...)
+				records, sent = p.recordsOf(taken, offset), append(sent, taken...)
 			}
 			if p != nil {
 				d.LogStartOffset, d.HighWatermark, d.LastStableOffset = p.Start, p.end(), p.end()
@@ -84,13 +86,16 @@ func (r *reader) respond(f *parkedFetch) {
 					p.parked = nil
 				}
 			}
-			size, topic.Partitions = size+len(d.Records), append(topic.Partitions, d)
+			size, topic.Partitions, out.records = size+sizeOf(records), append(topic.Partitions, d), append(out.records, records)
 		}
 		resp.Responses = append(resp.Responses, topic)
 	}
-	f.respond(resp, size+64*len(sent))
 	for _, k := range sent {
+		if k.buffer != nil {
+			k.buffer.Retain()
+			out.buffers = append(out.buffers, k.buffer)
+		}
 		r.release(k)
 	}
-	r.startReads()
+	f.respond(out)
 }

@@ -8,11 +8,10 @@ import (
 )
 
 // recordsOf returns the batches of consecutive reads from an offset on, as the restored log has them.
-func (p *partition) recordsOf(reads []*read, offset int64) []byte {
-	records := []byte{}
+func (p *partition) recordsOf(reads []*read, offset int64) (parts [][]byte) {
 	for _, k := range reads {
 		if k.buffer == nil {
-			records = appendFillers(records, max(k.From, offset), k.To)
+			parts = append(parts, appendFillers(nil, max(k.From, offset), k.To))
 			continue
 		}
 		batches := k.buffer.B
@@ -22,12 +21,9 @@ func (p *partition) recordsOf(reads []*read, offset int64) []byte {
 		if len(p.Aborts) > 0 && k.To > p.Aborts[0] {
 			batches = p.withAborts(batches)
 		}
-		if len(reads) == 1 {
-			return batches
-		}
-		records = append(records, batches...)
+		parts = append(parts, batches)
 	}
-	return records
+	return parts
 }
 
 // withAborts replaces the commit markers of the transactions that are too late for the checkpoint.

@@ -299,7 +299,8 @@ func (r *run) copy() error {
 	for _, t := range r.plan.Topics {
 		total += t.Offsets
 	}
-	progressed := r.task.Env.Monotonic()
+	began := r.task.Env.Monotonic()
+	progressed := began
 	for pause := firstPause; ; pause = min(pause+firstPause, longestPause) {
 		s, err := r.status()
 		if r.server.reader.failure != nil {
@@ -319,6 +320,9 @@ func (r *run) copy() error {
 		}
 		if now := r.task.Env.Monotonic(); s.offsets > most {
 			most, progressed = s.offsets, now
+			if remaining := float64(now-began) * float64(total-most) / float64(most); remaining < float64(pause) {
+				pause = max(time.Duration(remaining), firstPause)
+			}
 		} else if now-progressed > r.Patience {
 			return fmt.Errorf("no progress for %v; the restore waits for:\n  %s", r.Patience, strings.Join(s.waiting[:min(len(s.waiting), 20)], "\n  "))
 		}

@@ -99,18 +99,17 @@ func (c *connection) Message(conn env.Conn, b *env.Buffer) {
 			conn.Close()
 			return
 		}
-		c.handle(conn, req, func(resp protocol.Response, size int) {
-			key, version := header.RequestApiKey, header.RequestApiVersion
-			buffer := env.NewBuffer(size + 4096)
-			out, err := (&protocol.ResponseHeader{CorrelationId: header.CorrelationId}).Encode(buffer.B[:0], protocol.ResponseHeaderVersion(key, version))
-			if err == nil {
-				out, err = resp.Encode(out, version)
-			}
+		c.handle(conn, req, func(r response) {
+			parts, err := r.encode(header)
 			if err != nil {
+				r.release()
 				conn.Close()
 				return
 			}
-			conn.Send(env.Outgoing{Parts: []env.Part{{Bytes: out}}, Done: buffer.Release})
+			conn.Send(env.Outgoing{Parts: parts, Done: func() {
+				r.release()
+				c.task.Post(c.reader.startReads) // the next download then overlaps the broker's append, not this transfer
+			}})
 			conn.Resume()
 		})
 	})
@@ -133,23 +132,24 @@ func decode(frame []byte) (*protocol.RequestHeader, protocol.Request) {
 	return header, req
 }
 
-// handle calls respond with the response and the size of its records, or closes the connection.
-func (c *connection) handle(conn env.Conn, req protocol.Request, respond func(resp protocol.Response, size int)) {
+// handle calls send with the response, or closes the connection.
+func (c *connection) handle(conn env.Conn, req protocol.Request, send func(response)) {
+	respond := func(body protocol.Response) { send(response{body: body}) }
 	switch req := req.(type) {
 	case *protocol.ApiVersionsRequest:
-		respond(&protocol.ApiVersionsResponse{ApiKeys: served, FinalizedFeaturesEpoch: -1}, 0)
+		respond(&protocol.ApiVersionsResponse{ApiKeys: served, FinalizedFeaturesEpoch: -1})
 		return
 	case *protocol.SaslHandshakeRequest:
 		resp := &protocol.SaslHandshakeResponse{Mechanisms: []string{"PLAIN"}}
 		if req.Mechanism != "PLAIN" {
 			resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
 		}
-		respond(resp, 0)
+		respond(resp)
 		return
 	case *protocol.SaslAuthenticateRequest:
 		if c.isLoggedIn = subtle.ConstantTimeCompare(req.AuthBytes, []byte("\x00"+user+"\x00"+c.password)) == 1; c.isLoggedIn {
 			conn.SetMaxMessage(maxRequestBytes)
-			respond(&protocol.SaslAuthenticateResponse{AuthBytes: []byte{}}, 0)
+			respond(&protocol.SaslAuthenticateResponse{AuthBytes: []byte{}})
 			return
 		}
 	}
@@ -159,20 +159,20 @@ func (c *connection) handle(conn env.Conn, req protocol.Request, respond func(re
 	}
 	switch req := req.(type) {
 	case *protocol.FetchRequest:
-		c.reader.fetch(req, respond) // fetch.go
+		c.reader.fetch(req, send) // fetch.go
 	case *protocol.MetadataRequest:
-		respond(c.metadata(req), 0) // describe.go
+		respond(c.metadata(req)) // describe.go
 	case *protocol.DescribeConfigsRequest:
-		respond(c.describeConfigs(req), 0)
+		respond(c.describeConfigs(req))
 	case *protocol.ListConfigResourcesRequest:
-		respond(c.listGroupsWithSettings(), 0)
+		respond(c.listGroupsWithSettings())
 	case *protocol.ListOffsetsRequest:
-		respond(c.listOffsets(req), 0)
+		respond(c.listOffsets(req))
 	case *protocol.ListGroupsRequest:
-		respond(c.listGroups(), 0)
+		respond(c.listGroups())
 	case *protocol.OffsetFetchRequest:
-		respond(c.offsetFetch(req), 0)
+		respond(c.offsetFetch(req))
 	case *protocol.DescribeShareGroupOffsetsRequest:
-		respond(c.startOffsets(req), 0)
+		respond(c.startOffsets(req))
 	}
 }

@@ -149,7 +149,10 @@ func (s *store) PutIfAbsent(key string, body *io.SectionReader, done func(error)
 
 func (s *store) put(key string, body *io.SectionReader, ifAbsent bool, done func(error)) {
 	s.run(env.ObjectPut, key, func(r request) error {
-		return s.backend.put(r, io.NewSectionReader(yieldingBody{body, &yielder{yield: s.timedYield}}, 0, body.Size()), ifAbsent)
+		if !s.opts.KeepsCPU {
+			body = io.NewSectionReader(yieldingBody{body, &yielder{yield: s.timedYield}}, 0, body.Size())
+		}
+		return s.backend.put(r, body, ifAbsent)
 	}, done)
 }
 
