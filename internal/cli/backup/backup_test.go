@@ -268,20 +268,21 @@ func TestObjectKeysHaveNoNameOfTheCluster(t *testing.T) {
 }
 
 func TestBadArguments(t *testing.T) {
-	s := &site{T: t, words: []string{"STORE", "--store file://" + filepath.ToSlash(t.TempDir())}}
+	s := &site{T: t, words: []string{"STORE", "--store file://" + filepath.ToSlash(t.TempDir()), "EMPTY", os.DevNull}}
 	for line, text := range map[string]string{
-		"list":                        "--store is missing",
-		"list --store ftp://x":        "s3://BUCKET/PREFIX",
-		"list STORE":                  "no backup",
-		"list STORE --at yesterday":   "2026-03-01T14:30:00Z",
-		"list STORE --topics a,b":     "separate names with |",
-		"expire STORE":                "--keep is missing",
-		"expire STORE --keep -1d":     "such as 30d",
-		"expire STORE --keep 30":      "such as 30d",
-		"run STORE --interval 1ms":    "at least",
-		"restore STORE --rename a":    "old=new",
-		"restore STORE --accept all":  "lag or damage",
-		"verify STORE --topics other": "need --bootstrap-server",
+		"list STORE --store-config EMPTY": "has no settings",
+		"list":                            "--store is missing",
+		"list --store ftp://x":            "s3://BUCKET/PREFIX",
+		"list STORE":                      "no backup",
+		"list STORE --at yesterday":       "2026-03-01T14:30:00Z",
+		"list STORE --topics a,b":         "separate names with |",
+		"expire STORE":                    "--keep is missing",
+		"expire STORE --keep -1d":         "such as 30d",
+		"expire STORE --keep 30":          "such as 30d",
+		"run STORE --interval 1ms":        "at least",
+		"restore STORE --rename a":        "old=new",
+		"restore STORE --accept all":      "lag or damage",
+		"verify STORE --topics other":     "need --bootstrap-server",
 	} {
 		s.run("ottla backup "+line, 1, text)
 	}

@@ -62,9 +62,12 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 		if url == "" {
 			return command.Usage("--store is missing")
 		}
-		properties, err := admin.ReadProperties(command.Text(cmd, "store-config"))
+		file := command.Text(cmd, "store-config")
+		properties, err := admin.ReadProperties(file)
 		if err != nil {
 			return err
+		} else if file != "" && len(properties) == 0 { // the defaults would be another endpoint and another login
+			return command.Usagef("--store-config %s has no settings; add them, or leave the flag out", file)
 		}
 		e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: logLevel(cmd)}))})
 		store, err := remotestore.Open(e, url, properties, nil)
