@@ -28,11 +28,30 @@ type backedUp struct {
 
 func (b *backedUp) backup(args ...string) string {
 	b.t.Helper()
-	out, err := servertest.Ottla(b.t, slices.Concat([]string{"backup"}, args, []string{"--store", b.store})...)
+	return runBackup(b.t, b.store, args...)
+}
+
+func runBackup(t *testing.T, store string, args ...string) string {
+	t.Helper()
+	out, err := servertest.Ottla(t, slices.Concat([]string{"backup"}, args, []string{"--store", store})...)
 	if err != nil || strings.Contains(out, password) {
-		b.t.Fatalf("backup %q: %v\n%s", args, err, out)
+		t.Fatalf("backup %q: %v\n%s", args, err, out)
 	}
 	return out
+}
+
+type checkpoint struct {
+	Number           int
+	From, Time       time.Time
+	IncompleteTopics []string
+}
+
+// listCheckpoints returns the oldest first.
+func listCheckpoints(t *testing.T, store string) []checkpoint {
+	var listing struct{ Checkpoints []checkpoint }
+	shop.Check(t, json.Unmarshal([]byte(runBackup(t, store, "list", "--checkpoints", "--json")), &listing))
+	slices.Reverse(listing.Checkpoints)
+	return listing.Checkpoints
 }
 
 func (b *backedUp) writeFor(d time.Duration) {
@@ -44,14 +63,14 @@ func (b *backedUp) writeFor(d time.Duration) {
 }
 
 // committedIn returns the committed records of a restored topic, whose partitions end with a marker or a record.
-func (b *backedUp) committedIn(topic string) (records []*kgo.Record) {
-	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
+func committedIn(t *testing.T, bootstrap, topic string) (records []*kgo.Record) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	consumer := shop.Client(b.t, b.target.Bootstrap, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
+	consumer := shop.Client(t, bootstrap, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(50*time.Millisecond))
 	defer consumer.Close()
 	ends, err := kadm.NewClient(consumer).ListEndOffsets(ctx, topic)
-	shop.Check(b.t, err)
+	shop.Check(t, err)
 	open := 0
 	ends.Each(func(o kadm.ListedOffset) { open += int(min(o.Offset, 1)) })
 	for open > 0 {
@@ -63,7 +82,7 @@ func (b *backedUp) committedIn(topic string) (records []*kgo.Record) {
 				records = append(records, r)
 			}
 		}
-		shop.Check(b.t, ctx.Err())
+		shop.Check(t, ctx.Err())
 	}
 	return records
 }
@@ -77,12 +96,12 @@ func (b *backedUp) check(number int, at, previous time.Time) {
 	most, _ := slices.BinarySearchFunc(b.began, at, time.Time.Compare)
 	least, _ := slices.BinarySearchFunc(b.finished, previous, time.Time.Compare)
 	recordsOf := func(rounds int) int { return (rounds - rounds/3) * 4 * partitions }
-	values := slices.Sorted(slices.Values(valuesOf(b.committedIn(orders))))
+	values := slices.Sorted(slices.Values(valuesOf(committedIn(b.t, b.target.Bootstrap, orders))))
 	if n := len(values); n%(4*partitions) != 0 || n < recordsOf(max(least-1, 0)) || n > recordsOf(most) || !slices.Equal(values, slices.Sorted(slices.Values(b.committed[:n]))) {
 		b.t.Errorf("checkpoint %d has %d records, and not the whole transactions of %d to %d rounds", number, n, least-1, most)
 	}
 	table, last := map[string]string{}, 0
-	for _, r := range b.committedIn(stock) {
+	for _, r := range committedIn(b.t, b.target.Bootstrap, stock) {
 		table[string(r.Key)], last = string(r.Value), int(r.Offset)+1
 	}
 	for round := max(last-4, 1); round <= last; round++ {
@@ -92,17 +111,22 @@ func (b *backedUp) check(number int, at, previous time.Time) {
 	}
 }
 
+// grantBackupRights adds what a backup needs beyond a mirror's rights.
+func grantBackupRights(t *testing.T, admin *kgo.Client) {
+	for _, acls := range []*kadm.ACLBuilder{
+		kadm.NewACLs().Groups("*").Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs), kadm.NewACLs().TransactionalIDs("*").Operations(kadm.OpDescribe),
+	} {
+		_, err := kadm.NewClient(admin).CreateACLs(t.Context(), acls.Allow("User:mirror").ResourcePatternType(kadm.ACLPatternLiteral))
+		shop.Check(t, err)
+	}
+}
+
 // TestBackupOfKafka kills the backup and the broker under load, and then restores every checkpoint. A group
 // goes on with librdkafka, and with Java once Kafka serves the restored directories.
 func TestBackupOfKafka(t *testing.T) {
 	m, secured := newSecuredMove(t)
 	b := &backedUp{move: m, store: "file://" + t.TempDir()}
-	for _, acls := range []*kadm.ACLBuilder{
-		kadm.NewACLs().Groups("*").Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs), kadm.NewACLs().TransactionalIDs("*").Operations(kadm.OpDescribe),
-	} {
-		_, err := kadm.NewClient(m.admin).CreateACLs(t.Context(), acls.Allow("User:mirror").ResourcePatternType(kadm.ACLPatternLiteral))
-		shop.Check(t, err)
-	}
+	grantBackupRights(t, m.admin)
 	source := []string{"--bootstrap-server", secured, "--command-config", m.sourceFlags[1]}
 	launch := func() *servertest.Server {
 		return servertest.LaunchOttla(t, append([]string{"backup", "run", "--store", b.store, "--interval", "500ms"}, source...)...)
@@ -122,24 +146,17 @@ func TestBackupOfKafka(t *testing.T) {
 	t.Log(b.backup(append([]string{"verify"}, source...)...))
 	m.kafka.Kill()
 
-	var listing struct {
-		Checkpoints []struct {
-			Number           int
-			Time             time.Time
-			IncompleteTopics []string
-		}
-	}
-	shop.Check(t, json.Unmarshal([]byte(b.backup("list", "--checkpoints", "--json")), &listing))
+	checkpoints := listCheckpoints(t, b.store)
 	var previous time.Time
 	whole := 0
-	for _, c := range slices.Backward(listing.Checkpoints) {
+	for _, c := range checkpoints {
 		if len(c.IncompleteTopics) == 0 {
 			b.check(c.Number, c.Time, previous)
 			whole++
 		}
 		previous = c.Time
 	}
-	if t.Logf("%d of %d checkpoints are whole, of %d rounds", whole, len(listing.Checkpoints), m.rounds); whole < 2 {
+	if t.Logf("%d of %d checkpoints are whole, of %d rounds", whole, len(checkpoints), m.rounds); whole < 2 {
 		t.Error("the backup has never kept up")
 	}
 
