@@ -35,12 +35,12 @@ type latencies []time.Duration
 // quantile is in milliseconds.
 func (l latencies) quantile(q float64) float64 { return milliseconds(l[int(q*float64(len(l)-1))]) }
 
-// paced sends single records with acks=all at a fixed rate, to the partitions of a topic in turn. It
+// paced sends single records, by default with acks=all, at a fixed rate, to the partitions of a topic in turn. It
 // returns the time from each send to its acknowledgement, without those of a short lead-in.
-func (c *cluster) paced(ctx context.Context, from *zones.Host, topic string, rate int, window time.Duration) (times latencies, err error) {
+func (c *cluster) paced(ctx context.Context, from *zones.Host, topic string, rate int, window time.Duration, o ...kgo.Opt) (times latencies, err error) {
 	ctx, cancel := context.WithTimeout(ctx, window+loadTimeout)
 	defer cancel()
-	cl, err := c.client(from, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	cl, err := c.client(from, append(o, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))...)
 	if err != nil {
 		return nil, err
 	}

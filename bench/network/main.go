@@ -27,7 +27,7 @@ type options struct {
 	logs, during, systems string
 }
 
-const allSteps = "tcp,latency,throughput,catch-up,clients,loopback,stall,journal,soak"
+const allSteps = "tcp,latency,throughput,catch-up,clients,loopback,small,stall,journal,soak"
 
 // The columns besides Ottla, Kafka and those of -other.
 const pinned, tuned = "Pinned", "Tuned"

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/bench/beside"
@@ -35,6 +36,7 @@ const (
 const (
 	slowFsync      = 3 * time.Millisecond
 	stallRoundTrip = 20 * time.Millisecond
+	smallRoundTrip = 10 * time.Millisecond
 )
 
 var latencyRates = []int{200, 1000}
@@ -229,6 +231,23 @@ func (s *system) loopback(ctx context.Context, c *cluster) error {
 	s.add("loopback, 2,000/s: median", "ms", times.quantile(0.5))
 	s.add(loopbackP99, "ms", times.quantile(0.99))
 	return nil
+}
+
+// smallWrites measures what replication costs if many writes arrive in each round trip, and none waits for it.
+func (s *system) smallWrites(ctx context.Context, c *cluster) error {
+	const rate = 10_000
+	if err := c.create(ctx, "spread", 6, nil, spread...); err != nil {
+		return err
+	}
+	cpu, err := c.cpuOf(func() error {
+		_, err := c.paced(ctx, c.leaderHost(), "spread", rate, s.window,
+			kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(inFlight))
+		return err
+	})
+	if err == nil {
+		s.add(at(c.roundTrip, "acks=1, 10,000/s: CPU time per record"), "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+s.window).Seconds()))
+	}
+	return err
 }
 
 func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {

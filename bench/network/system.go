@@ -56,6 +56,7 @@ func (o *options) jobs() (list []job) {
 		step{"clients", inZones, (*system).remoteClients})
 	add([]time.Duration{0}, max(o.rounds, loopbackRounds), step{"loopback", onLoopback, (*system).loopback})
 	add([]time.Duration{0}, max(o.rounds, loopbackBulkRounds), step{"loopback", onLoopback, (*system).loopbackBulk})
+	add([]time.Duration{smallRoundTrip}, o.rounds, step{"small", inZones, (*system).smallWrites})
 	add([]time.Duration{stallRoundTrip}, o.rounds, step{"stall", inZones, (*system).stall})
 	add(o.roundTrips, o.rounds, step{"journal", withJournal, (*system).journal})
 	add([]time.Duration{soakRoundTrip}, 1, step{"soak", inZones, (*system).runSoak})

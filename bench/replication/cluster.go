@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,10 +28,13 @@ type cluster struct {
 	topics     []string // that were made
 	newBroker  func(id int32) (*beside.Node, error)
 	baselines  map[int]cost // by rate; nil before the warm-up
+
+	profileAddrs []string    // the brokers' HTTP listeners, if a step needs them
+	tls          *tls.Config // nil without -tls
 }
 
-func start(ctx context.Context, dir string, k *beside.Kind, settings ...string) (*cluster, error) {
-	addrs, err := real.FreeAddrs(4)
+func start(ctx context.Context, dir string, k *beside.Kind, s size, settings ...string) (*cluster, error) {
+	addrs, err := real.FreeAddrs(7)
 	if err != nil {
 		return nil, err
 	}
@@ -41,12 +45,25 @@ func start(ctx context.Context, dir string, k *beside.Kind, settings ...string) 
 		"default.replication.factor=3", "min.insync.replicas=2",
 	}
 	common = append(common, settings...)
+	if s.tls {
+		if settings, c.tls, err = newCertificates(dir); err != nil {
+			return nil, err
+		}
+		common = append(common, settings...)
+	}
 	c.controller, err = k.NewNode(dir, 100, addrs[0], append([]string{"process.roles=controller", "listeners=CONTROLLER://" + addrs[0]}, common...), "--standalone")
 	if err != nil {
 		return nil, err
 	}
-	for i, addr := range addrs[1:] {
-		b, err := k.NewNode(dir, int32(i+1), addr, append([]string{"process.roles=broker", "listeners=PLAINTEXT://" + addr}, common...), "--no-initial-controllers")
+	if k.Name != "Kafka" && strings.Contains(s.steps, "calls") {
+		c.profileAddrs = addrs[4:]
+	}
+	for i, addr := range addrs[1:4] {
+		own := []string{"process.roles=broker", "listeners=PLAINTEXT://" + addr}
+		if c.profileAddrs != nil {
+			own = append(own, "ottla.http.listener="+c.profileAddrs[i], "ottla.http.pprof.enable=true")
+		}
+		b, err := k.NewNode(dir, int32(i+1), addr, append(own, common...), "--no-initial-controllers")
 		if err != nil {
 			return nil, err
 		}
@@ -102,6 +119,9 @@ func (c *cluster) client(o ...kgo.Opt) (*kgo.Client, error) {
 	var seeds []string
 	for _, b := range c.brokers {
 		seeds = append(seeds, b.Addr)
+	}
+	if c.tls != nil {
+		o = append(o, kgo.DialTLSConfig(c.tls))
 	}
 	return kgo.NewClient(append(o, kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)

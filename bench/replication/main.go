@@ -15,9 +15,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/bench/floor"
 )
 
 func main() {
+	floor.ServeIfAsked()
 	if dir := os.Getenv(bareCopyVariable); dir != "" {
 		if err := serveBareCopy(dir); err != nil {
 			log.Fatal(err)
@@ -33,7 +35,8 @@ func main() {
 	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
 	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic on Kafka before keyed traffic is measured; Ottla gets at most 3")
 	flag.IntVar(&s.rounds, "rounds", 1, "how often the list of steps is run; the output has medians and ranges")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, floor, calls, written, java, fanout, flush, retention, backlog, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
+	flag.BoolVar(&s.tls, "tls", false, "TLS on all listeners; for the steps keyed, fanout and ceiling")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
 
@@ -43,6 +46,7 @@ type size struct {
 	idle, replicas, warmup, rate   int
 	rounds                         int
 	steps                          string
+	tls                            bool
 }
 
 // step is one measurement, or a few.
@@ -56,7 +60,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	if strings.Contains(s.steps, "retention") {
 		settings = append(settings, "log.retention.check.interval.ms=1000")
 	}
-	c, err := start(ctx, dir, k, settings...)
+	c, err := start(ctx, dir, k, s, settings...)
 	if err != nil {
 		return err
 	}
@@ -68,6 +72,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
 		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy, "rebalance": c.rebalance,
 		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog,
+		"floor": c.floor, "calls": c.calls, "written": c.written,
 		"ceiling": c.ceiling(false /* flushed */), "flush-ceiling": c.ceiling(true /* flushed */),
 	}
 	defer out.Turn() // the others finish their last step before this cluster is stopped

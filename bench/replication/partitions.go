@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
@@ -77,4 +79,35 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 	out.AddAtMost(name+"share of a core", "%", 1, 100*ratio(after-before, span))
 	out.AddAtMost(name+"RSS per replica", "KB", 8, 1024*megabytes/float64(s.replicas))
 	return errors.Join(err1, err2, err3)
+}
+
+// written writes a few records to each of many partitions, and measures the memory of the brokers before and after.
+func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) error {
+	memory := func(name string) error {
+		err := beside.AwaitQuiet(c.nodes())
+		for _, b := range c.brokers {
+			megabytes, rssErr := b.ResidentMB()
+			out.Add(name+": a broker's RSS", "MB", 0, megabytes)
+			err = errors.Join(err, rssErr)
+		}
+		return err
+	}
+	if err := errors.Join(memory("no traffic"), c.create(ctx, "written", s.idle), beside.AwaitQuiet(c.nodes())); err != nil {
+		return err
+	}
+	producer, err := c.client(kgo.DefaultProduceTopic("written"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	records, v := make([]*kgo.Record, s.idle), value()[:keyedRecordSize]
+	for range 10 {
+		for i := range records {
+			records[i] = &kgo.Record{Partition: int32(i), Value: v}
+		}
+		if err := producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
+			return err
+		}
+	}
+	return memory(fmt.Sprintf("%d written partitions", s.idle))
 }
