@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -23,7 +24,24 @@ func (m *Manager) Admit(a *Append) bool {
 			a.paced.Add(nil, 0)
 		}
 	}
+	if m.Pacer.Admit(&a.paced) {
+		return true
+	}
+	if slices.ContainsFunc(a.Entries, func(e AppendEntry) bool { return e.Err == nil && e.Partition.hasBacklog() }) {
+		return false
+	}
+	a.paced.NoteNoBacklog()
 	return m.Pacer.Admit(&a.paced)
+}
+
+// hasBacklog reports whether a write would wait behind many uncommitted bytes. It may read the log's index.
+func (p *Partition) hasBacklog() bool {
+	log := p.Log()
+	if log == nil {
+		return false
+	}
+	bytes, err := log.BytesBetween(log.HighWatermark(), log.EndOffset())
+	return err != nil || bytes >= pacing.SmallBytes
 }
 
 // AwaitAdmission calls resume in a job, once a may be appended or the monotonic deadline has passed.
@@ -31,6 +49,11 @@ func (m *Manager) AwaitAdmission(a *Append, deadline time.Duration, resume func(
 	began := m.env.Monotonic()
 	m.Pacer.Await(&a.paced, deadline, func(admitted bool) {
 		m.logSlowFollower(a, m.env.Monotonic()-began)
+		for i := range a.Entries {
+			if e := &a.Entries[i]; !admitted && e.Err == nil {
+				e.Partition.noteRefusedWrite()
+			}
+		}
 		resume(admitted)
 	})
 }

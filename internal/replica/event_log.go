@@ -1,11 +1,9 @@
 package replica
 
 import (
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/replica/eventlog"
 )
@@ -22,9 +20,8 @@ func (m *Manager) ReportTruncations() { m.logs.ReportTruncations() }
 // broker id to the partitions whose ISR that follower is to leave.
 type isrRemovals map[int32][]TopicPartition
 
-func (r isrRemovals) log(logger *slog.Logger, lagMax time.Duration) {
+func (r isrRemovals) log(logger *slog.Logger, reason string) {
 	for _, id := range slices.Sorted(maps.Keys(r)) {
-		reason := fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", lagMax)
 		logger.Info("Removing a lagging follower from the ISR", eventlog.Partitions(r[id], "follower", id, "reason", reason)...)
 	}
 }

@@ -53,7 +53,7 @@ func (p *Partition) advanceHighWatermark() bool {
 		// can join only at the high watermark, and under steady load it would never reach a high
 		// watermark that did not wait for it.
 		if f.logEnd < highWatermark && (f.inISR || f.joining ||
-			f.logEnd >= 0 && f.isCaughtUp(highWatermark, now(), p.m.cfg.ReplicaLagMax) && p.isISREligible(f)) {
+			f.logEnd >= 0 && now() >= f.mayJoinAt && f.isCaughtUp(highWatermark, now(), p.m.cfg.ReplicaLagMax) && p.isISREligible(f)) {
 			highWatermark = f.logEnd
 		}
 	}

@@ -78,8 +78,8 @@ func (m *Manager) registeredBrokerEpoch(id int32) int64 {
 
 // maybeShrink proposes an ISR without the followers that have not caught up for
 // replica.lag.time.max.ms, and adds them to removals.
-func (p *Partition) maybeShrink(now time.Duration, removals isrRemovals) {
-	if p.proposeShrink(now, removals) {
+func (p *Partition) maybeShrink(now time.Duration, check *isrCheck) {
+	if p.proposeShrink(now, check) {
 		// The high watermark also waits for caught-up followers outside the ISR. One of those may
 		// have fallen behind by now, which lets the high watermark advance.
 		p.advanceAndWake()
@@ -89,7 +89,7 @@ func (p *Partition) maybeShrink(now time.Duration, removals isrRemovals) {
 // proposeShrink does the part of maybeShrink that needs the locks. It proposes nothing while
 // another change is pending. Its result does not say whether it proposed a change, but whether this
 // broker leads and has followers.
-func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) (leadsFollowers bool) {
+func (p *Partition) proposeShrink(now time.Duration, check *isrCheck) (leadsFollowers bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if !p.isLeader || p.deleted {
@@ -105,11 +105,11 @@ func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) (lead
 	for i := range p.followers {
 		if f := &p.followers[i]; f.inISR && !f.isCaughtUp(end, now, p.m.cfg.ReplicaLagMax) {
 			isr = slices.DeleteFunc(isr, func(id int32) bool { return id == f.id })
-			removals[f.id] = append(removals[f.id], p.Name())
+			check.lagging[f.id] = append(check.lagging[f.id], p.Name())
 			p.logLaggingFollower(f, end)
 		}
 	}
-	if len(isr) < len(p.state.ISR) {
+	if isr = p.withoutStraggler(isr, check.stragglers, now, check.straggling); len(isr) < len(p.state.ISR) {
 		p.propose(&pendingChange{isr: isr, joining: NoLeader})
 	}
 	return len(p.followers) > 0

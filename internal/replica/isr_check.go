@@ -1,6 +1,9 @@
 package replica
 
-import "sync"
+import (
+	"fmt"
+	"sync"
+)
 
 // laggingSet holds the partitions that this broker leads and in which a follower has been behind at
 // some time since the last ISR check. Only these partitions can need a smaller ISR, so the check
@@ -36,10 +39,17 @@ func (m *Manager) shrinkLagging() {
 		return
 	}
 	now := m.env.Monotonic()
-	removals := isrRemovals{}
+	check := &isrCheck{stragglers: findStragglers(partitions, now), lagging: isrRemovals{}, straggling: isrRemovals{}}
 	for _, p := range partitions {
 		p.lagging.Store(false)
-		p.maybeShrink(now, removals)
+		p.maybeShrink(now, check)
 	}
-	removals.log(m.env.Logger(), m.cfg.ReplicaLagMax)
+	check.lagging.log(m.env.Logger(), fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", m.cfg.ReplicaLagMax))
+	check.straggling.log(m.env.Logger(), "acks=all writes are refused because it alone is too slow; check its link and its disk")
+}
+
+// isrCheck is the state of one ISR check.
+type isrCheck struct {
+	stragglers          stragglers
+	lagging, straggling isrRemovals // the followers that leave, by their reason
 }

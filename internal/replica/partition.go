@@ -56,12 +56,13 @@ type Partition struct {
 	deleted          bool  // the replica was deleted, or the Manager was closed
 	epochStartOffset int64 // the log end offset when this broker became leader in the current epoch
 
-	// followersMu guards followers and pendingISR, and orders the updates of the high watermark.
+	// followersMu guards followers, pendingISR and overload, and orders the updates of the high watermark.
 	// While this broker leads, the high watermark never decreases, and it is at most the log end
 	// offset of every replica in the ISR.
 	followersMu sync.Mutex
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
+	overload    *overload      // nil unless the pacer has refused a write
 
 	gate ackgate.Gate
 
@@ -117,7 +118,7 @@ type follower struct {
 	// sentOffset is the last fetch offset below the high watermark for which the follower got records,
 	// and timesSent counts those responses; see checkResend.
 	sentOffset, timesSent int64
-	mayJoinAt             time.Duration // it stays outside the ISR until this monotonic time; see releaseFollower
+	mayJoinAt             time.Duration // it stays outside the ISR until this monotonic time; see releaseFollower and withoutStraggler
 }
 
 // Name returns the partition's topic and index.

@@ -8,9 +8,10 @@ import (
 // The partitions of a stream take turns, so a small write would wait for a push of each busy partition. A
 // full push therefore ends with extras: the partitions with the fewest unsent bytes, read out of turn. They
 // come on top of the push and keep their place in the order, so every partition still gets its turn.
+// After a copy, busy partitions are extras too, or they would wait for a push of each copy.
 
-// maxExtraBytes bounds the records of all extras of one push.
-const maxExtraBytes = 512 << 10
+// These bound the records of all extras of one push. The second has room for a batch of the default maximum size.
+const maxExtraBytes, maxExtraBytesAfterCopy = 512 << 10, 1<<20 + 1<<10
 
 // unsentSize says that a partition has at least bytes from offset on. It saves reading the index of each
 // waiting partition for each push.
@@ -27,7 +28,11 @@ func (f *Fetch) isCrowded() bool {
 // use. After a probe it reads every part, for the offsets and errors that each Fetch response would have.
 func (f *Fetch) continueFullPush(i, remainingBytes int) (bytes int, ok bool) {
 	if f.push.firstExtra == 0 {
+		f.push.followsCopy = f.push.load.IsMostlyCopied()
 		f.push.firstExtra, f.push.endOfExtras = i, i+f.sortExtras(f.Parts[i:])
+	}
+	if f.push.isExtra(i) && f.push.followsCopy && remainingBytes > 0 {
+		return min(remainingBytes, maxExtraBytesAfterCopy), true
 	}
 	bytes = min(remainingBytes, maxExtraBytes)
 	if f.push.isExtra(i) && f.Parts[i].entry.unsent.bytes <= int64(bytes) {
@@ -47,7 +52,7 @@ func (f *Fetch) sortExtras(parts []FetchPart) (count int) {
 		if unsent.offset != part.Offset || unsent.bytes == 0 {
 			*unsent = unsentSize{part.Offset, f.unsentBytes(part)}
 		}
-		if unsent.bytes <= maxExtraBytes {
+		if unsent.bytes <= maxExtraBytes || f.push.followsCopy {
 			parts[count], parts[i] = parts[i], parts[count]
 			count++
 		}

@@ -129,6 +129,7 @@ type pushState struct {
 	tag     protocol.StreamPush
 	// The parts from firstExtra to endOfExtras are read out of turn. Both are 0 until the push is full.
 	firstExtra, endOfExtras int
+	followsCopy             bool // copies have filled the push
 }
 
 // limit returns how many of maxBytes a part may return, and withholds its records if that is none. One batch

@@ -16,6 +16,8 @@ const (
 	// and at least minWindowBytes. Where responses are slow, it thus has one large request, as in Kafka.
 	windowPeriod   = 250 * time.Millisecond
 	minWindowBytes = 512 << 10
+	// A request of up to maxModestBytes may wait in the part of the parked budget that bulk producers cannot fill.
+	maxModestBytes = 256 << 10
 	// refusalLinger lets the last responses reach the client. A close with unread requests is a reset, which
 	// would discard them.
 	refusalLinger = time.Second
@@ -34,7 +36,7 @@ func (x *call) Hold() bool {
 	conn.socket.Pause()
 	conn.mu.Unlock()
 	conn.watchUnread()
-	return x.lease.Park(waitIsOptional)
+	return x.lease.Park(x.size > maxModestBytes)
 }
 
 // Consume implements rpc.Flow. It also charges the records to the client's quota, so that a connection

@@ -7,6 +7,15 @@ func init() {
 		{"a write waits beyond its client's timeout", "broker/produce_pacing.go", "patience*2/3-waited,", "planted.Pick(ON, time.Hour, patience*2/3-waited),"},
 		{"later requests overtake a refused one", "broker/produce_pacing.go", "	c.ctx.Flow.Refuse(err.message)\n", "	if !ON {\n		c.ctx.Flow.Refuse(err.message)\n	}\n"},
 	}
+	mutantsByTest["TestALargeWrite.*"] = []mutant{
+		{"a full lane takes no guest", "replica/admit.go", "	a.paced.NoteNoBacklog()\n", "	if !ON {\n		a.paced.NoteNoBacklog()\n	}\n"},
+		{"a busy partition waits for each copy", "replica/stream_extras.go", "= f.push.load.IsMostlyCopied()", "= !ON && f.push.load.IsMostlyCopied()"},
+	}
+	mutantsByTest["TestAFollowerThatMakesWritesFail.*"] = []mutant{
+		{"an overloaded lane keeps its least window", "replica/pacing/lane.go", "if now >= l.overloadedUntil {", "if ON || now >= l.overloadedUntil {"},
+		{"the high watermark waits for a straggler", "replica/high_watermark.go", "now() >= f.mayJoinAt &&", "(ON || now() >= f.mayJoinAt) &&"},
+		{"one of two slow followers is a straggler", "replica/straggler.go", "&& len(behind) == 1", "&& (ON || len(behind) == 1)"},
+	}
 	mutantsByTest["TestPacingEnds.*"] = []mutant{
 		{"a write counts after its late commit", "replica/pacing/lane.go", "if p.log.HighWatermark() <", "if ON || p.log.HighWatermark() <"},
 		{"a waiting write keeps its lane", "replica/pacing/pacing.go", "&& w.changesLane()", "&& !ON && w.changesLane()"},

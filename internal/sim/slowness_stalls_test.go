@@ -18,14 +18,22 @@ func TestPacingEndsWithALateCommit(t *testing.T) {
 	r.broker(2).machine.Freeze()
 	r.expectLargeWrite(r.topics[0], kerr.RequestTimedOut)
 	r.broker(2).machine.Thaw()
-	r.expectLargeWrite(r.topics[1], nil)
+	r.RunFor(200 * time.Millisecond)
+	r.broker(2).machine.Freeze()
+	for _, topic := range r.topics {
+		r.write(topic, "k", -1, 1_000_000, func(time.Duration) {})
+	}
+	if r.RunFor(time.Second); r.logEnd(1, r.topics[0]) != 2 || r.logEnd(1, r.topics[1]) != 1 {
+		t.Errorf("seed %d: a write still waits in front of the log", r.plan.seed)
+	}
 }
 
 // A write waits behind one to another partition, until its own partition no longer needs the follower.
 func TestPacingEndsWithAChangeOfTheISR(t *testing.T) {
-	r := slownessPlan{seed: 1, topics: 2, replicas: []int32{1, 2}, streaming: true}.start(t)
+	r := slownessPlan{seed: 1, topics: 3, replicas: []int32{1, 2}, streaming: true}.start(t)
 	r.broker(2).machine.Freeze()
 	r.write(r.topics[0], "k", -1, 1_000_000, func(time.Duration) {})
+	r.write(r.topics[2], "k", -1, 1_000_000, func(time.Duration) {})
 	r.RunFor(200 * time.Millisecond)
 	isWritten := false
 	r.write(r.topics[1], "k", -1, 1_000_000, func(time.Duration) { isWritten = true })

@@ -282,6 +282,9 @@ func (r *slownessRun) play() error {
 			r.alone.tick(r.streamRun)
 			r.quiet.tick(r.streamRun)
 			if r.RunUntil(time.Second, hasShrunk) { // at once, because nothing limits the producers then
+				if r.mayHaveLostStraggler() {
+					return errors.Join(r.checkInterruptions(), r.finish())
+				}
 				return fmt.Errorf("a follower that works has left the ISR after %s", (r.Now() - began).Round(time.Second))
 			}
 		}
@@ -290,6 +293,17 @@ func (r *slownessRun) play() error {
 	if copied := r.logEnd(2, "copied"); copied < int64(copiedBatches) {
 		err = errors.Join(err, fmt.Errorf("the copy has %d of %d batches, which is less than a fair share", copied, copiedBatches))
 	}
+	return errors.Join(err, r.finish())
+}
+
+// mayHaveLostStraggler reports whether only the slow follower has left, after refused writes and from ISRs of three.
+func (r *slownessRun) mayHaveLostStraggler() bool {
+	return r.isrSize(r.quiet.topic) == 3 && r.broker(1).node.Replicas().Pacer.Counters().Refused > 0 &&
+		!slices.ContainsFunc(r.topics, func(topic string) bool { return !slices.Contains(r.replica(1, topic).State().ISR, 3) })
+}
+
+// finish lets the producers end without the bottleneck, and checks their records.
+func (r *slownessRun) finish() error {
 	for _, producer := range r.producers {
 		producer.stop = true
 	}
@@ -297,10 +311,10 @@ func (r *slownessRun) play() error {
 	if !r.RunUntil(3*time.Minute, func() bool {
 		return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() })
 	}) {
-		return errors.Join(err, errors.New("the producers are stuck after the bottleneck has gone"))
+		return errors.New("the producers are stuck after the bottleneck has gone")
 	}
 	r.RunFor(5 * time.Second) // for requests on connections that their producer has given up
-	return errors.Join(err, r.checkRecords())
+	return r.checkRecords()
 }
 
 // moved returns the bytes that have passed the bottleneck.

@@ -43,6 +43,9 @@ func (l Load) HasRecords() bool { return l.total > 0 }
 // IsFull reports whether a push with this load gives no further partition its turn.
 func (l Load) IsFull() bool { return l.total >= fullPushBytes }
 
+// IsMostlyCopied reports whether the copies have more than half of the bytes.
+func (l Load) IsMostlyCopied() bool { return 2*l.copied > l.total }
+
 // add adds other to l, or subtracts it if sign is -1.
 func (l *Load) add(other Load, sign int64) {
 	l.total += sign * other.total

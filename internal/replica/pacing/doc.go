@@ -4,6 +4,6 @@
 //
 // Called by replica, from any goroutine. Its lock is taken last, and is not held during a callback.
 //
-// Never estimates a rate or a round trip: a window is what has recently been committed. Never delays a
-// small write to a quiet partition. docs/design/backpressure.md gives the reasons.
+// Never estimates a rate or a round trip: a window is what has recently been committed. Never lets a
+// write wait for more than one turn of each other partition. docs/design/backpressure.md gives the reasons.
 package pacing

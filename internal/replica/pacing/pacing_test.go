@@ -1,6 +1,8 @@
 package pacing
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
@@ -82,6 +84,7 @@ func TestTheBacklogTakesSecondsAndFillsTheLink(t *testing.T) {
 		{500, 1, large, 2_000_000, time.Millisecond},
 		{500, 500, large, 300_000, time.Millisecond},
 		{2000, 10, 16_000, 2_000_000, 80 * time.Millisecond},
+		{2000, 2000, 16_000, 500_000, time.Millisecond},
 		{200, 20, large, 500_000_000, 80 * time.Millisecond},
 		{50, 1, large, 5_000_000, time.Second},
 	} {
@@ -109,6 +112,40 @@ func TestAFullLaneHoldsBackOnlyItsOwnWrites(t *testing.T) {
 		if c.admitted != c.want {
 			t.Errorf("%s is admitted: %t", name, c.admitted)
 		}
+	}
+}
+
+func TestPartitionsTakeTurns(t *testing.T) {
+	w := newWorld()
+	var busy, other Partition
+	var order []*Partition
+	var first *write
+	for _, p := range []*Partition{&busy, &busy, &busy, &busy, &busy, &other} {
+		first = cmp.Or(first, w.write(p, two, large, func(x *write) {
+			if order = append(order, p); len(order) > 1 {
+				w.Finish(&x.Write, Failed)
+			}
+		}))
+	}
+	w.Finish(&first.Write, Failed)
+	if w.RunFor(time.Millisecond); len(order) != 6 || order[2] != &other || busy.waiting+other.waiting != 0 {
+		t.Errorf("%d writes were admitted, the other partition's as number %d", len(order), slices.Index(order, &other)+1)
+	}
+}
+
+func TestAFullLaneTakesOneGuestAtATime(t *testing.T) {
+	w := newWorld()
+	var partitions [3]Partition
+	w.write(&partitions[0], two, large, nil)
+	first, second := w.write(&partitions[1], two, large, nil), w.write(&partitions[2], two, large, nil)
+	first.NoteNoBacklog()
+	second.NoteNoBacklog()
+	if w.RunFor(2 * checkInterval); !first.admitted || second.admitted {
+		t.Fatalf("admitted: %t and %t, want only the first", first.admitted, second.admitted)
+	}
+	w.Finish(&first.Write, Failed)
+	if w.RunFor(time.Millisecond); !second.admitted {
+		t.Error("the second guest still waits")
 	}
 }
 

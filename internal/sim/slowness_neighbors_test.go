@@ -1,0 +1,97 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+)
+
+// These tests check that a backlog does not stop the writes that need not share its fate.
+
+// slowestOf writes to a topic once a second with acks=all, and returns the longest wait.
+func (r *slownessRun) slowestOf(topic string, valueBytes int, d time.Duration) time.Duration {
+	b := bystander{topic: topic, valueBytes: valueBytes}
+	for end := r.Now() + d; r.Now() < end; r.RunFor(time.Second) {
+		b.tick(r.streamRun)
+	}
+	return b.slowest
+}
+
+func TestALargeWriteGetsPastOtherPartitions(t *testing.T) {
+	for name, c := range map[string]struct{ topics, producers, unreplicatedMB int }{
+		"many producers on one": {1, 30, 0},
+		"a backlog of acks=1":   {4, 4, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := slownessPlan{
+				seed: 1, topics: c.topics, producers: c.producers, replicas: []int32{1, 2}, streaming: true,
+				producer: producerPlan{clientLibrary: librdkafka, batchBytes: 900_000, unacked: 1},
+			}.start(t)
+			r.shapeLinks(1_000_000, 0)
+			for _, topic := range r.topics {
+				r.fill(topic, c.unreplicatedMB, 1_000_000, ownKey)
+			}
+			r.startProducers()
+			if took := r.slowestOf(r.quiet.topic, 100_000, 15*time.Second); took > 4*time.Second {
+				t.Errorf("seed 1: a write to another topic took %s", took)
+			}
+		})
+	}
+}
+
+func TestALargeWriteWaitsForOneCopyOfMany(t *testing.T) {
+	r := slownessPlan{seed: 1, replicas: []int32{1, 2}, streaming: true}.start(t)
+	copies := r.createMany(10, 1)
+	for _, topic := range copies {
+		r.fill(topic, 2, 1_000_000, ownKey)
+	}
+	r.shapeLinks(2_000_000, 0)
+	for _, topic := range copies {
+		r.assign(topic, 1, 2)
+	}
+	if took := r.slowestOf(r.quiet.topic, 600_000, 8*time.Second); took > 2*time.Second {
+		t.Errorf("seed 1: a write beside the copies took %s", took)
+	}
+}
+
+// The producers have far more to write than a link of 50 kB/s carries in their timeout.
+func TestAFollowerThatMakesWritesFailLeavesIfItCanBeSpared(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas, slow, wantISR []int32
+	}{
+		"one of two followers": {[]int32{1, 2, 3}, []int32{2}, []int32{1, 3}},
+		"both followers":       {[]int32{1, 2, 3}, []int32{2, 3}, []int32{1, 2, 3}},
+		"the only follower":    {[]int32{1, 2}, []int32{2}, []int32{1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const rate, batchBytes = 50_000, 100_000
+			r := slownessPlan{
+				seed: 1, topics: 1, producers: 30, replicas: c.replicas, streaming: true,
+				producer: producerPlan{clientLibrary: javaClient, batchBytes: batchBytes, unacked: 1},
+			}.start(t)
+			for _, id := range c.slow {
+				r.SetShape("b1", r.broker(id).name, envsim.Shape{BytesPerSecond: rate})
+			}
+			r.startProducers()
+			acked := func() (batches int) {
+				for _, p := range r.producers {
+					batches += p.acked
+				}
+				return batches
+			}
+			const span = 200 * time.Second
+			r.RunUntil(span, func() bool { return acked()*batchBytes > 3*rate*int(span.Seconds()) })
+			if isr := r.replica(1, r.topics[0]).State().ISR; !slices.Equal(slices.Sorted(slices.Values(isr)), c.wantISR) {
+				t.Errorf("seed 1: the ISR is %v", isr)
+			}
+			if err := checkRate(int64(acked()*batchBytes), rate*span.Seconds()); err != nil {
+				t.Errorf("seed 1: %v", err)
+			}
+			if len(c.wantISR) < len(c.replicas) && acked()*batchBytes <= 3*rate*int(span.Seconds()) {
+				t.Errorf("seed 1: the follower that has left still holds the producers back")
+			}
+		})
+	}
+}
