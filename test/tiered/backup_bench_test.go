@@ -20,32 +20,47 @@ import (
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
+// run runs ottla to its end.
+func (c *cluster) run(line string) (peakMiB float64) {
+	cmd := exec.CommandContext(c.Context(), servertest.Binary(c), strings.Fields(line)...)
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	c.must(cmd.Start())
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	for tick := time.Tick(10 * time.Millisecond); len(exited) == 0; <-tick { // a child's rusage includes its parent's peak
+		if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)); bytes.Contains(status, []byte("VmHWM")) {
+			peakMiB = c.number(status, `VmHWM:\s+(\d+)`) / 1024
+		}
+	}
+	if err := <-exited; err != nil {
+		c.Fatalf("%s: %v\n%s", line, err, &out)
+	}
+	return peakMiB
+}
+
+// awaitVolumes keeps the seconds for which SeaweedFS delays or fails its first writes out of a measurement.
+func (c *cluster) awaitVolumes(s3 *minio.Client) {
+	await(c, "SeaweedFS takes an object", func() bool {
+		_, err := s3.PutObject(c.deadline(), bucket, "first", bytes.NewReader(make([]byte, 1<<20)), 1<<20, minio.PutObjectOptions{})
+		return err == nil
+	})
+}
+
+// destination starts an empty cluster.
+func (c *cluster) destination() (flag string) {
+	n := servertest.New(c)
+	c.run("storage format --standalone -t AAAAAAAAAAAAAAAAAAAAAg -c " + n.Properties)
+	n.Start(c)
+	return " --bootstrap-server " + n.Bootstrap
+}
+
 // BenchmarkBackup moves 1 GiB by each way in turn, and reports MB/s, and the peak memory of the two commands.
 // The plain transfers have the backup's object size, and as many requests in flight.
 func BenchmarkBackup(b *testing.B) {
 	const totalMiB, objectMiB, width = 1024, 8, 4
 	c, s3 := benchCluster(b, 256, totalMiB)
-	storeFile := filepath.Join(b.TempDir(), "store")
-	settings := strings.ReplaceAll(strings.Join(s3Settings(s3.EndpointURL().String())[1:], "\n"), "rsm.config.storage.", "")
-	c.must(os.WriteFile(storeFile, []byte(settings), 0o600))
-	store := " --store s3://" + bucket + "/backup --store-config " + storeFile
-	run := func(line string) (peakMiB float64) {
-		cmd := exec.CommandContext(b.Context(), servertest.Binary(b), strings.Fields(line)...)
-		var out bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &out
-		c.must(cmd.Start())
-		exited := make(chan error, 1)
-		go func() { exited <- cmd.Wait() }()
-		for tick := time.Tick(10 * time.Millisecond); len(exited) == 0; <-tick { // a child's rusage includes its parent's peak
-			if status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)); bytes.Contains(status, []byte("VmHWM")) {
-				peakMiB = c.number(status, `VmHWM:\s+(\d+)`) / 1024
-			}
-		}
-		if err := <-exited; err != nil {
-			b.Fatalf("%s: %v\n%s", line, err, &out)
-		}
-		return peakMiB
-	}
+	store := storeFlags(c, s3, "backup")
 	measure := func(name string, fn func()) {
 		syscall.Sync()
 		started := time.Now()
@@ -65,18 +80,13 @@ func BenchmarkBackup(b *testing.B) {
 		}
 		lanes.Wait()
 	}
-	destination := func() (flag string) {
-		n := servertest.New(b)
-		run("storage format --standalone -t AAAAAAAAAAAAAAAAAAAAAg -c " + n.Properties)
-		n.Start(b)
-		return " --bootstrap-server " + n.Bootstrap
-	}
-	mirrored, restored := destination(), destination()
+	mirrored, restored := c.destination(), c.destination()
 	segments, _ := filepath.Glob(filepath.Join(c.nodes[0].Data, name+"-0", "*.log"))
 	body, err := os.ReadFile(segments[0])
 	c.must(err)
 	body = bytes.Clone(body[:objectMiB<<20])
 
+	c.awaitVolumes(s3)
 	measure("consumer", func() { c.drain(b.Context(), totalMiB*perMiB) })
 	measure("upload", func() {
 		eachObject(func(key string) error {
@@ -85,7 +95,7 @@ func BenchmarkBackup(b *testing.B) {
 		})
 	})
 	measure("backup", func() {
-		b.ReportMetric(run("backup run --once --bootstrap-server "+c.nodes[0].Bootstrap+store), "backup-peak-MiB")
+		b.ReportMetric(c.run("backup run --once --bootstrap-server "+c.nodes[0].Bootstrap+store), "backup-peak-MiB")
 	})
 	measure("download", func() {
 		eachObject(func(key string) error {
@@ -98,8 +108,8 @@ func BenchmarkBackup(b *testing.B) {
 		})
 	})
 	measure("mirror", func() {
-		run("mirror create --mirror m --topics " + name + " --source " + c.nodes[0].Bootstrap + mirrored)
-		run("mirror promote --mirror m --quiet-time 0s" + mirrored)
+		c.run("mirror create --mirror m --topics " + name + " --source " + c.nodes[0].Bootstrap + mirrored)
+		c.run("mirror promote --mirror m --quiet-time 0s" + mirrored)
 	})
-	measure("restore", func() { b.ReportMetric(run("backup restore"+restored+store), "restore-peak-MiB") })
+	measure("restore", func() { b.ReportMetric(c.run("backup restore"+restored+store), "restore-peak-MiB") })
 }
