@@ -46,9 +46,7 @@ func (p *Partition) hasBacklog() bool {
 
 // AwaitAdmission calls resume in a job, once a may be appended or the monotonic deadline has passed.
 func (m *Manager) AwaitAdmission(a *Append, deadline time.Duration, resume func(admitted bool)) {
-	began := m.env.Monotonic()
 	m.Pacer.Await(&a.paced, deadline, func(admitted bool) {
-		m.logSlowFollower(a, m.env.Monotonic()-began)
 		for i := range a.Entries {
 			if e := &a.Entries[i]; !admitted && e.Err == nil {
 				e.Partition.noteRefusedWrite()
@@ -93,40 +91,4 @@ func (a *Append) outcome() pacing.Outcome {
 		}
 	}
 	return outcome
-}
-
-// logSlowFollower names the follower that has made an append wait for seconds, at most once a minute.
-func (m *Manager) logSlowFollower(a *Append, waited time.Duration) {
-	now, next := m.env.Monotonic(), m.nextSlowFollowerLog.Load()
-	if waited < 2*time.Second || int64(now) < next {
-		return
-	}
-	var slowest *Partition
-	var follower int32
-	var lag int64
-	for i := range a.Entries {
-		if p := a.Entries[i].Partition; p != nil {
-			if id, records := p.slowestFollower(); records > lag {
-				slowest, follower, lag = p, id, records
-			}
-		}
-	}
-	if slowest != nil && m.nextSlowFollowerLog.CompareAndSwap(next, int64(now+time.Minute)) {
-		m.env.Logger().Warn("Delaying acks=all producers, because they write faster than a follower replicates; check its link and its disk",
-			"follower", follower, "topic", slowest.Topic, "partition", slowest.Index, "lag", lag, "delay", waited.Round(time.Millisecond))
-	}
-}
-
-// slowestFollower returns the member of the ISR that lacks the most offsets, and how many.
-func (p *Partition) slowestFollower() (id int32, lag int64) {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	for i := range p.followers {
-		if f := &p.followers[i]; f.inISR && p.log != nil && p.log.EndOffset()-f.logEnd > lag {
-			id, lag = f.id, p.log.EndOffset()-f.logEnd
-		}
-	}
-	return id, lag
 }

@@ -109,7 +109,7 @@ func (p *Partition) proposeShrink(now time.Duration, check *isrCheck) (leadsFoll
 			p.logLaggingFollower(f, end)
 		}
 	}
-	if isr = p.withoutStraggler(isr, check.stragglers, now, check.straggling); len(isr) < len(p.state.ISR) {
+	if isr = p.withoutStraggler(isr, check.slow, now, check.straggling); len(isr) < len(p.state.ISR) {
 		p.propose(&pendingChange{isr: isr, joining: NoLeader})
 	}
 	return len(p.followers) > 0

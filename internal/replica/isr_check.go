@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"sync"
+	"time"
 )
 
 // laggingSet holds the partitions that this broker leads and in which a follower has been behind at
@@ -11,6 +12,9 @@ import (
 type laggingSet struct {
 	mu         sync.Mutex
 	partitions []*Partition
+
+	slow        slowFollowers // at the last check
+	nextWarning time.Duration
 }
 
 // watchISR adds p to the next ISR check, and schedules that check if p is the first partition in
@@ -39,7 +43,11 @@ func (m *Manager) shrinkLagging() {
 		return
 	}
 	now := m.env.Monotonic()
-	check := &isrCheck{stragglers: findStragglers(partitions, now), lagging: isrRemovals{}, straggling: isrRemovals{}}
+	check := &isrCheck{slow: slowFollowers{}, lagging: isrRemovals{}, straggling: isrRemovals{}}
+	for _, p := range partitions {
+		check.slow.note(p, now)
+	}
+	m.warnOfSlowFollowers(check.slow, now)
 	for _, p := range partitions {
 		p.lagging.Store(false)
 		p.maybeShrink(now, check)
@@ -50,6 +58,6 @@ func (m *Manager) shrinkLagging() {
 
 // isrCheck is the state of one ISR check.
 type isrCheck struct {
-	stragglers          stragglers
+	slow                slowFollowers
 	lagging, straggling isrRemovals // the followers that leave, by their reason
 }

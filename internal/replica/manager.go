@@ -180,8 +180,7 @@ type Manager struct {
 	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
 	// write is scheduled only when a high watermark has changed.
 	checkpointScheduled atomic.Bool
-	lagging             laggingSet   // the partitions for the next ISR check
-	nextSlowFollowerLog atomic.Int64 // a monotonic time
+	lagging             laggingSet // the partitions for the next ISR check
 	closed              atomic.Bool
 }
 

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -24,53 +25,68 @@ func (p *Partition) noteRefusedWrite() {
 	p.m.watchISR(p)
 }
 
-// stragglers says of each follower that is seconds behind whether it is the only such one in all its partitions. If
-// another is behind too, the bottleneck is more likely the leader's link.
-type stragglers map[int32]bool
+// slowFollowers has the followers that an ISR check finds seconds behind, although they are in the ISR.
+type slowFollowers map[int32]slowFollower
 
-func findStragglers(partitions []*Partition, now time.Duration) stragglers {
-	found := stragglers{}
-	for _, p := range partitions {
-		behind := p.followersBehind(now)
-		for _, id := range behind {
-			isAlone, isKnown := found[id]
-			found[id] = (isAlone || !isKnown) && len(behind) == 1
-		}
-	}
-	return found
+type slowFollower struct {
+	example TopicPartition
+	// In some partition another follower keeps up, and in some another is slow too. The latter points to the leader's link.
+	isOutrun, hasCompany bool
 }
 
-// followersBehind returns the members of the ISR that are seconds behind, if there are several to compare. Once one is,
-// half of that time counts too.
-func (p *Partition) followersBehind(now time.Duration) (ids []int32) {
+func (s slowFollower) isStraggler() bool { return s.isOutrun && !s.hasCompany }
+
+// note adds the slow followers of a partition. Once one is slow, half of its lag counts too.
+func (found slowFollowers) note(p *Partition, now time.Duration) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if !p.isLeader || p.deleted || len(p.state.ISR) < 3 {
-		return nil
+	if !p.isLeader || p.deleted {
+		return
 	}
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
-	end, lag, isAnyBehind := p.log.EndOffset(), p.m.cfg.ReplicaLagMax/15, false
-	for i := range p.followers {
-		if f := &p.followers[i]; f.inISR && !f.isCaughtUp(end, now, lag/2) {
-			ids, isAnyBehind = append(ids, f.id), isAnyBehind || !f.isCaughtUp(end, now, lag)
+	behind := func(lag time.Duration) (ids []int32) {
+		for i := range p.followers {
+			if f := &p.followers[i]; f.inISR && !f.isCaughtUp(p.log.EndOffset(), now, lag) {
+				ids = append(ids, f.id)
+			}
+		}
+		return ids
+	}
+	if lag := p.m.cfg.ReplicaLagMax / 15; len(behind(lag)) > 0 {
+		ids := behind(lag / 2)
+		for _, id := range ids {
+			found[id] = slowFollower{p.Name(), found[id].isOutrun || len(ids) < len(p.state.ISR)-1, found[id].hasCompany || len(ids) > 1}
 		}
 	}
-	if !isAnyBehind {
-		return nil
+}
+
+// warnOfSlowFollowers names those that the previous check has found too, at most once a minute. A dead broker is fenced sooner.
+func (m *Manager) warnOfSlowFollowers(found slowFollowers, now time.Duration) {
+	m.lagging.mu.Lock()
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(id int32) bool {
+		_, wasSlow := m.lagging.slow[id]
+		return !wasSlow || now < m.lagging.nextWarning
+	})
+	if m.lagging.slow = found; len(ids) > 0 {
+		m.lagging.nextWarning = now + time.Minute
 	}
-	return ids
+	m.lagging.mu.Unlock()
+	for _, id := range ids {
+		m.env.Logger().Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk",
+			"follower", id, "topic", found[id].example.Topic, "partition", found[id].example.Partition)
+	}
 }
 
 // withoutStraggler returns isr without a straggler, if the partition is overloaded and can spare it. The caller holds
 // followersMu, and mu for reading.
-func (p *Partition) withoutStraggler(isr []int32, found stragglers, now time.Duration, removals isrRemovals) []int32 {
+func (p *Partition) withoutStraggler(isr []int32, found slowFollowers, now time.Duration, removals isrRemovals) []int32 {
 	lagMax := p.m.cfg.ReplicaLagMax
 	if o := p.overload; o == nil || o.until-o.since < lagMax/3 || now-o.until > lagMax || len(isr) <= max(p.effectiveMinISR(), 2) {
 		return isr
 	}
 	for i := range p.followers {
-		if f := &p.followers[i]; found[f.id] && slices.Contains(isr, f.id) {
+		if f := &p.followers[i]; found[f.id].isStraggler() && slices.Contains(isr, f.id) {
 			p.overload, f.mayJoinAt = nil, now+lagMax
 			removals[f.id] = append(removals[f.id], p.Name())
 			return slices.DeleteFunc(isr, func(id int32) bool { return id == f.id })

@@ -14,7 +14,7 @@ func init() {
 	mutantsByTest["TestAFollowerThatMakesWritesFail.*"] = []mutant{
 		{"an overloaded lane keeps its least window", "replica/pacing/lane.go", "if now >= l.overloadedUntil {", "if ON || now >= l.overloadedUntil {"},
 		{"the high watermark waits for a straggler", "replica/high_watermark.go", "now() >= f.mayJoinAt &&", "(ON || now() >= f.mayJoinAt) &&"},
-		{"one of two slow followers is a straggler", "replica/straggler.go", "&& len(behind) == 1", "&& (ON || len(behind) == 1)"},
+		{"one of two slow followers is a straggler", "replica/straggler.go", "s.isOutrun && !s.hasCompany", "ON && s.hasCompany || s.isOutrun && !s.hasCompany"},
 	}
 	mutantsByTest["TestPacingEnds.*"] = []mutant{
 		{"a write counts after its late commit", "replica/pacing/lane.go", "if p.log.HighWatermark() <", "if ON || p.log.HighWatermark() <"},

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -93,5 +94,27 @@ func TestAFollowerThatMakesWritesFailLeavesIfItCanBeSpared(t *testing.T) {
 				t.Errorf("seed 1: the follower that has left still holds the producers back")
 			}
 		})
+	}
+}
+
+// One producer never waits in front of the log, because its connection has one large request in progress.
+func TestTheLeaderNamesASlowFollower(t *testing.T) {
+	var named []int64
+	onLog := func(line slog.Record) {
+		line.Attrs(func(a slog.Attr) bool {
+			if line.Level == slog.LevelWarn && a.Key == "follower" {
+				named = append(named, a.Value.Int64())
+			}
+			return true
+		})
+	}
+	r := slownessPlan{
+		seed: 1, topics: 1, producers: 1, replicas: []int32{1, 2, 3}, streaming: true, onLog: onLog,
+		producer: producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 4},
+	}.start(t)
+	r.shapeLinks(130_000, 0)
+	r.startProducers()
+	if r.RunFor(80 * time.Second); !slices.Equal(named, []int64{2}) {
+		t.Errorf("seed 1: the warnings name the followers %v", named)
 	}
 }

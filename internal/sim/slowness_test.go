@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -79,6 +80,7 @@ type slownessPlan struct {
 	producers  int
 	producer   producerPlan
 	streaming  bool
+	onLog      func(slog.Record)
 }
 
 func drawSlownessPlan(seed uint64) slownessPlan {
@@ -159,7 +161,7 @@ func (p slownessPlan) start(t *testing.T) *slownessRun {
 	if p.bottleneck == slowFsyncs {
 		layout.Settings = append(layout.Settings, "log.flush.interval.messages=1")
 	}
-	c, err := NewClusterOf(p.seed, envsim.Options{Network: patient(goodNetwork()), TraceLength: number(t, "OTTLA_SIM_TRACE", 0)}, layout)
+	c, err := NewClusterOf(p.seed, envsim.Options{Network: patient(goodNetwork()), TraceLength: number(t, "OTTLA_SIM_TRACE", 0), OnLog: p.onLog}, layout)
 	r := &slownessRun{
 		streamRun: &streamRun{c, t}, plan: p,
 		alone: bystander{topic: "alone", valueBytes: 70_000}, quiet: bystander{topic: "quiet", valueBytes: 100},
