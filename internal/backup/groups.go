@@ -3,7 +3,9 @@ package backup
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -12,6 +14,7 @@ import (
 )
 
 const (
+	offsetsTopic = "__consumer_offsets"
 	// missingGrace is how long a group stays in the checkpoints after its last listing. No broker lists a group
 	// while it changes its coordinator.
 	missingGrace = 5 * time.Minute
@@ -24,6 +27,7 @@ const (
 func (r *round) readGroups() {
 	state := &r.checkpoint.State
 	listed, listErr := task.Await(r.task, func(done func([]source.Group, error)) { r.cluster.Groups(r.metadata, r.Groups, done) })
+	listErr = cmp.Or(listErr, r.checkCoordinators())
 	commits, _ := task.Await(r.task, func(done func(map[string]source.Commits, error)) {
 		isWanted := func(topic string) bool { return state.Topics[topic] != nil }
 		r.cluster.Commits(r.metadata, listed, false /* stable */, isWanted, func(all map[string]source.Commits) { done(all, nil) })
@@ -63,6 +67,16 @@ func (r *round) readGroups() {
 	maps.DeleteFunc(groups, func(_ string, g *archive.Group) bool { return len(g.Offsets)+len(g.Settings) == 0 })
 	state.Groups = groups
 	r.isRead(archive.Groups, failure)
+}
+
+// checkCoordinators fails if some groups have no coordinator. The other brokers then list theirs without an error.
+func (r *round) checkCoordinators() error {
+	if t := r.metadata.Topics[offsetsTopic]; t != nil && !r.SkipsGroups {
+		if i := slices.IndexFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }); i >= 0 {
+			return fmt.Errorf("%s-%d has no leader, so no broker lists its groups", offsetsTopic, i)
+		}
+	}
+	return nil
 }
 
 func (r *round) offsetsOf(read source.Commits) (offsets map[string]archive.Offset) {

@@ -39,7 +39,9 @@ type Options struct {
 	// Required are the alternatives of Topics, each of which should match some topic.
 	Required []*regexp.Regexp
 	Groups   *regexp.Regexp
-	Interval time.Duration
+	// SkipsGroups is set if Groups is meant to match none.
+	SkipsGroups bool
+	Interval    time.Duration
 	// FullCopyInterval is the age at which a compacted partition is copied anew, so that its history can expire.
 	FullCopyInterval time.Duration
 	Throttle         int64 // bytes per second; 0 for no limit

@@ -33,6 +33,9 @@ const (
 	allGroups, allGroupsAfterDamage = ".*", ".*|damage accepted"
 )
 
+// errFailedOver ends a restore whose mirror someone has failed over. A writable topic takes no more copies.
+var errFailedOver = errors.New("a failover has made a topic writable before it was restored")
+
 // Options describe a restore.
 type Options struct {
 	Store     env.ObjectStore
@@ -46,7 +49,10 @@ type Options struct {
 	// Required are the alternatives of Topics, each of which must match some topic.
 	Required []*regexp.Regexp
 	Groups   *regexp.Regexp
-	Rename   map[string]string
+	// NeedsGroups refuses a checkpoint for which the backup could not read the groups, and NamesGroups one in which
+	// Groups matches none.
+	NeedsGroups, NamesGroups bool
+	Rename                   map[string]string
 	// IsWholeCluster also restores the group settings and the ACLs that name no restored topic.
 	IsWholeCluster          bool
 	ACLs, Quotas            bool
@@ -121,7 +127,10 @@ func Run(t *task.Task, o Options) (*Plan, error) {
 		return nil, err
 	}
 	for _, step := range []func() error{r.copy, r.restoreDeleteRetention, r.deleteMirror} {
-		if err := step(); err != nil {
+		if err := step(); errors.Is(err, errFailedOver) {
+			return nil, fmt.Errorf("%w\nThe restore cannot continue. Save any new records, delete its topics, run ottla mirror delete --mirror %s, "+
+				"and restore again", err, r.mirror)
+		} else if err != nil {
 			return nil, fmt.Errorf("%w\nThe restore is unfinished. Run the same command to continue it. To give it up, delete its topics and run "+
 				"ottla mirror delete --mirror %s", err, r.mirror)
 		}
@@ -146,7 +155,9 @@ func (r *run) prepare() error {
 	c, err := r.unfinished(mirrors)
 	isResumed := c != nil
 	if err == nil && !isResumed {
-		c, err = r.choose(r.archive)
+		if c, err = r.choose(r.archive); err == nil {
+			err = r.checkGroups(r.archive, c)
+		}
 	}
 	if err != nil {
 		return err
@@ -308,11 +319,13 @@ func (r *run) copy() error {
 		}
 		if err == nil && s.isCopied {
 			var isDone bool
-			if isDone, s.waiting, err = r.promote(s.hasOpenTransaction); isDone {
+			if isDone, s.waiting, err = r.promote(s); isDone {
 				return nil
 			}
 		}
-		if err != nil {
+		if errors.Is(err, errFailedOver) {
+			return err
+		} else if err != nil {
 			s.waiting = []string{err.Error()}
 		}
 		for i, cause := range s.waiting {
@@ -335,6 +348,7 @@ type status struct {
 	offsets            int64 // committed in the destination
 	isCopied           bool
 	hasOpenTransaction bool
+	isPromoted         map[string]bool // by topic
 	waiting            []string
 }
 
@@ -347,11 +361,14 @@ func (r *run) status() (s status, _ error) {
 	for _, t := range mirrors[0].Topics {
 		described[t.Name] = t
 	}
-	s.waiting, s.isCopied = slices.Clone(mirrors[0].Problems), true
+	s.waiting, s.isCopied, s.isPromoted = slices.Clone(mirrors[0].Problems), true, map[string]bool{}
 	for _, t := range r.plan.Topics {
 		at := described[t.Name]
 		if at.IsPromoted {
-			s.offsets += t.Offsets
+			if err := t.checkPromoted(at); err != nil {
+				return s, err
+			}
+			s.offsets, s.isPromoted[t.Name] = s.offsets+t.Offsets, true
 			continue
 		}
 		if len(at.Partitions) != len(t.partitions) {
@@ -370,11 +387,30 @@ func (r *run) status() (s status, _ error) {
 	return s, nil
 }
 
+// checkPromoted fails if a writable topic's copied records end before the checkpoint's.
+func (t *Topic) checkPromoted(at api.Topic) error {
+	for i, p := range at.Partitions[:min(len(at.Partitions), len(t.partitions))] {
+		copied := p.End
+		if p.Origin != nil && p.Origin.End >= 0 { // producers may have written since
+			copied = p.Origin.End
+		}
+		if end := t.partitions[i].end(); copied >= 0 && copied < end {
+			return fmt.Errorf("%w: %s lacks offsets %d to %d", errFailedOver, p.Name(), copied, end-1)
+		}
+	}
+	return nil
+}
+
 // promote makes one attempt. A transaction can only be open if its marker was in a lost object; a failover
 // then aborts it, after the attempt has copied the group offsets.
-func (r *run) promote(hasOpenTransaction bool) (isDone bool, waiting []string, _ error) {
+func (r *run) promote(s status) (isDone bool, waiting []string, _ error) {
 	p, err := askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror})
-	if r.passOn(p); err == nil && !p.Done && hasOpenTransaction && r.AcceptDamage {
+	for _, f := range p.Findings { // a promotion only warns of what a failover has left behind
+		if s.isPromoted[f.Topic] && (f.Kind == api.KindRecords || f.Kind == api.KindOffsets) {
+			return false, nil, fmt.Errorf("%w: %s", errFailedOver, restoreTerms.Replace(f.Text))
+		}
+	}
+	if r.passOn(p); err == nil && !p.Done && s.hasOpenTransaction && r.AcceptDamage {
 		r.OnNote("A transaction has lost its marker, and is aborted.")
 		p, err = askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror, Force: true})
 	}

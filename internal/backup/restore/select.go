@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -59,6 +60,40 @@ func (o *Options) lacking(c *archive.Checkpoint) (first string, count int) {
 	return first, count
 }
 
+// hasTopicsOf reports whether a checkpoint has every selected topic of a later one.
+func (o *Options) hasTopicsOf(c, later *archive.Checkpoint) bool {
+	for name, t := range later.State.Topics {
+		if own := c.State.Topics[name]; o.Topics.MatchString(name) && (own == nil || own.ID != t.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+// checkGroups fails if the backup has not read all groups at about the time of a checkpoint. A group without its
+// offsets would apply auto.offset.reset, and might skip all that is restored.
+func (o *Options) checkGroups(a *archive.Archive, c *archive.Checkpoint) error {
+	cause := c.Stale[archive.Groups]
+	if cause != "" && o.NeedsGroups && !o.AcceptLag {
+		var isRead bool
+		err := a.Back(c.Number-1, 1, func(_ int64, earlier *archive.Checkpoint, _ error) bool {
+			isNear := earlier != nil && c.TimeMs-earlier.TimeMs <= slackMs(c)
+			isRead = isNear && earlier.Stale[archive.Groups] == ""
+			return isNear && !isRead
+		})
+		if err != nil {
+			return err
+		} else if !isRead {
+			return fmt.Errorf("the checkpoint of %s has outdated or no offsets for some groups (%s); use an earlier --at, "+
+				"restore no groups with --groups '', or take what there is with --accept lag", archive.FormatTime(c.TimeMs), cause)
+		}
+	}
+	if o.NamesGroups && !slices.ContainsFunc(c.State.Groups.Keys(), o.Groups.MatchString) {
+		return fmt.Errorf("no group matches --groups in the checkpoint of %s; it is a regular expression, so separate ids with |", archive.FormatTime(c.TimeMs))
+	}
+	return nil
+}
+
 // choose returns the last checkpoint up to the requested time that has all of the selected topics.
 func (o *Options) choose(a *archive.Archive) (*archive.Checkpoint, error) {
 	last, err := Select(a, o.AtMs)
@@ -74,8 +109,8 @@ func (o *Options) choose(a *archive.Archive) (*archive.Checkpoint, error) {
 		if c, _, err = a.Newest(archive.Range{First: numbers.First, Last: c.Number - 1}); c == nil || max(o.AtMs, last.TimeMs)-c.TimeMs > slackMs(last) {
 			break
 		}
-		if earlier := c.State.Topics[name]; earlier == nil || earlier.ID != last.State.Topics[name].ID {
-			break // going on would hide that the topic is left out
+		if !o.hasTopicsOf(c, last) {
+			break // going on would hide that a topic is left out
 		}
 		if _, n := o.lacking(c); n == 0 {
 			return c, nil

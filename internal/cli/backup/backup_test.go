@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/configs"
+	"github.com/ottla-io/ottla/internal/cli/mirror"
 	"github.com/ottla-io/ottla/internal/cli/topic"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/ottlatest"
@@ -37,7 +38,7 @@ func ottla(ctx context.Context, args ...string) (code int, output string) {
 	var out strings.Builder
 	s := &command.Streams{Out: &out, Err: &out}
 	root := &cobra.Command{Use: "ottla", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s))
+	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), mirror.New(s))
 	command.Prepare(s, root)
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)

@@ -61,6 +61,8 @@ func (s *session) restoreOptions() (o restore.Options, _ error) {
 	if len(o.Rename) > 0 && !f.Changed("groups") { // they still read the topic with the old name
 		_ = f.Set("groups", "") // the flag exists
 	}
+	groups := command.Text(s.cmd, "groups")
+	o.NeedsGroups, o.NamesGroups = groups != "", groups != "" && groups != ".*"
 	o.AtMs, errs[1] = s.at()
 	o.Topics, errs[2] = s.pattern("topics")
 	o.Groups, errs[3] = s.pattern("groups")

@@ -32,7 +32,7 @@ first checkpoint fails, or if another backup writes to the store. It never delet
 }
 
 func (s *session) run() error {
-	o := backup.Options{Store: s.store, Required: s.alternatives()}
+	o := backup.Options{Store: s.store, Required: s.alternatives(), SkipsGroups: command.Text(s.cmd, "groups") == ""}
 	var errs [5]error
 	o.Topics, errs[0] = s.pattern("topics")
 	o.Groups, errs[1] = s.pattern("groups")
