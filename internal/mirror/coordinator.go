@@ -87,12 +87,32 @@ func (c *groupCopy) eachLocalGroup(step func(group string, done func(error)), do
 }
 
 // readLocal reads a local group's offsets of the wanted topics. With stable, it fails while a transaction may change one.
+//
+// A coordinator that was down while a topic was deleted keeps its offsets. It reports them among all of a group's offsets,
+// but not to a consumer that names the new topic. So a second request names the partitions, as a consumer does.
 func (c *groupCopy) readLocal(group string, stable bool, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
-	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
-	c.coordinator().OffsetFetch(ctx, req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
+	c.fetchOffsets(&protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}, isWanted, func(all map[source.Partition]source.Commit, err error) {
+		if err != nil || len(all) == 0 {
+			done(all, err)
+			return
+		}
+		req := &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
+		for _, name := range slices.SortedFunc(maps.Keys(all), source.Partition.Compare) {
+			if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
+				req.Topics = append(req.Topics, protocol.OffsetFetchRequestTopic{Name: name.Topic})
+			}
+			t := &req.Topics[len(req.Topics)-1]
+			t.PartitionIndexes = append(t.PartitionIndexes, name.Index)
+		}
+		c.fetchOffsets(req, isWanted, done)
+	})
+}
+
+func (c *groupCopy) fetchOffsets(req *protocol.OffsetFetchRequest, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
+	c.coordinator().OffsetFetch(c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
 		commits, err := source.ReadCommits(resp, isWanted)
 		if err != nil {
-			err = fmt.Errorf("cannot read the offsets of group %q here: %w", group, err)
+			err = fmt.Errorf("cannot read the offsets of group %q here: %w", req.GroupId, err)
 		}
 		done(commits, err)
 	}))

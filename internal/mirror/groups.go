@@ -109,8 +109,9 @@ func (c *groupCopy) offset(g *groupPair, p source.Partition, theirs int64) api.G
 	local, exists := g.ours[p]
 	if t := c.m.topics[p.Topic]; exists && t != nil {
 		cut, _ := t.Cut(p.Index)
+		last := c.lastCopy(g.ID, t, p.Index)
 		o.Destination, o.Writer = local.Offset, cutover.Evidence{
-			Offset: local.Offset, LeaderEpoch: local.LeaderEpoch, LastCopy: c.lastCopy(g.ID, t, p.Index),
+			Offset: local.Offset, LeaderEpoch: local.LeaderEpoch, LastCopy: last, IsRewound: 0 <= theirs && theirs < last,
 			IsUsed: c.local[g.ID].ProtocolType != "", IsFailback: t.IsFailback() && t.Phase != ledger.Promoted, Cut: cut.Offset, FirstEpoch: t.FirstEpoch,
 		}.Writer()
 	}
@@ -475,7 +476,7 @@ func (c *groupCopy) describe(g *groupPair) api.Group {
 	for _, p := range slices.Compact(names) {
 		o := c.offset(g, p, -1)
 		if theirs, exists := g.theirs[p]; exists {
-			if o.Source = theirs.Offset; theirs.Unfinished >= 0 {
+			if o = c.offset(g, p, theirs.Offset); theirs.Unfinished >= 0 {
 				o.Unfinished = &theirs.Unfinished
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -315,6 +316,8 @@ func (p *promotion) finish(next func(error)) {
 					p.noteAbout("Topics", stopped, "had stopped and may be the only copy, so their retention.ms and retention.bytes stay -1. Set them with ottla configs.")
 					p.noteAbout("Topics", unlimited, "keep an unlimited retention, so no record is deleted. When their consumers have caught up, "+
 						"apply the source's with ottla mirror apply-retention --mirror "+p.Mirror+".")
+					p.noteAbout("Topics", namesOf(slices.DeleteFunc(slices.Clone(sealed), m.s.hasMinISR)), "have fewer in-sync replicas than min.insync.replicas, "+
+						"so they refuse writes with acks=all, and consumers do not get their last records. Start their brokers, or lower that setting with ottla configs.")
 					p.logPromoted(len(sealed), stopped)
 				}
 				next(err)
@@ -326,6 +329,18 @@ func (p *promotion) finish(next func(error)) {
 // hasStopped reports whether the source no longer continues a sealed topic.
 func (t *topic) hasStopped(partitions []api.Partition) bool {
 	return t.IsOnlyCopy || len(t.Stopped) > 0 || slices.ContainsFunc(partitions, func(p api.Partition) bool { return p.State == api.Promoting && p.Cause != "" })
+}
+
+// hasMinISR reports whether every partition of a topic that has a leader can commit records.
+func (s *Service) hasMinISR(t *topic) bool {
+	text, _ := s.img.Configs.Topic(s.Config, t.name).Lookup(minISRSetting)
+	minISR, _ := strconv.Atoi(text) // the controller has validated it
+	for _, p := range t.local.Partitions {
+		if p.Leader >= 0 && len(p.ISR) < min(minISR, len(p.Replicas)) {
+			return false
+		}
+	}
+	return true
 }
 
 // sumOfEnds returns the sum of the log end offsets, or -1 if one is unknown.

@@ -174,6 +174,42 @@ func TestPromotionOfARewoundGroupAfterASmokeTest(t *testing.T) {
 	}
 }
 
+func TestPromotionOfARewoundGroupAfterASmokeTestThatCommits(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.commit(r.src, "g", "t", 2, 0)
+	r.RunFor(15 * time.Second)
+	r.commit(r.dst, "g", "t", 3, r.partition("t", 0).LeaderEpoch)
+	r.expectFindings(api.Cutover{}, "have read on at the destination")
+	r.commit(r.src, "g", "t", 1, 0)
+	r.staysRefused(api.Promotion{}, "so it would skip records")
+	r.commit(r.dst, "g", "t", 1, -1)
+	r.promote(api.Promotion{})
+	r.expectOffset("g", "t", 1)
+}
+
+func TestPromotionAfterACoordinatorHasMissedTheEndOfARehearsal(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=1", "offsets.topic.replication.factor=1"}})
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "a=1", "b=1", "c=1")
+	groups := []string{"g0", "g1", "g2", "g3"} // some for each broker
+	for _, group := range groups {
+		r.commit(r.src, group, "t", 1, 0)
+	}
+	r.must(r.create(r.spec("t")))
+	r.promote(api.Promotion{Topics: onlyT})
+	for _, group := range groups {
+		r.commit(r.dst, group, "t", 3, r.partition("t", 0).LeaderEpoch)
+	}
+	r.must(r.dst.Shutdown(r.dst.broker(2)))
+	r.deleteTopic(r.dst, "t")
+	r.RunFor(15 * time.Second)
+	r.dst.Restart(r.dst.broker(2))
+	r.promote(api.Promotion{})
+	for _, group := range groups {
+		r.expectOffset(group, "t", 1)
+	}
+}
+
 func TestPromotionAwaitsAGroupThatTheSourceHides(t *testing.T) {
 	r := newMirroredTopic(t, openAuthorizer)
 	r.hideGroups()
@@ -372,4 +408,14 @@ func TestMirrorCopiesOnBelowItsOwnMinISR(t *testing.T) {
 	})
 	r.dst.Restart(r.dst.broker(2))
 	r.expect(r.promote(api.Promotion{}).Partitions[0].HighWatermark == 1+batches, "records are missing")
+}
+
+func TestFailoverNamesATopicBelowItsMinISR(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=2", "offsets.topic.replication.factor=1"}})
+	r.must(errors.Join(r.src.createTopic("t", 1, 1, "min.insync.replicas=2"), r.src.createTopic("t2", 1, 1, "min.insync.replicas=1")))
+	r.must(r.create(r.spec("t.*")))
+	r.awaitSame("t", "t2")
+	r.must(r.dst.Shutdown(r.dst.broker(2)))
+	notes := strings.Join(r.promote(api.Promotion{Force: true}).Notes, "\n")
+	r.expect(strings.Contains(notes, `["t"] have fewer in-sync replicas`), "the notes are %q", notes)
 }

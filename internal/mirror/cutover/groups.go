@@ -21,6 +21,8 @@ type Evidence struct {
 	LeaderEpoch int32
 	// LastCopy is an offset, CopyUnknown or NeverCopied.
 	LastCopy int64
+	// IsRewound is set if the source's offset is below LastCopy.
+	IsRewound bool
 	// IsUsed is set if the group has had members at the destination.
 	IsUsed bool
 	// IsFailback is set if the partition was cut at offset Cut, and has copied from leader epoch FirstEpoch on.
@@ -40,6 +42,8 @@ func (e Evidence) Writer() api.Writer {
 			return api.ByConsumer
 		}
 		return api.ByMirror
+	case hasMoved && e.IsRewound: // the consumer has started beyond records that the group is to read again
+		return api.ByUnknown
 	case hasMoved:
 		return api.ByConsumer
 	case e.LastCopy == NeverCopied: // the consumer has started where auto.offset.reset told it to
@@ -67,6 +71,7 @@ const (
 	ahead                      // it would skip records
 	redelivered                // a share group has processed records beyond its start offset
 	moved                      // it has read further at the destination
+	begun                      // it has read a partition at the destination for which the source has no offset
 	beyondEnd                  // the source's offset is beyond the last record
 	expired                    // the source no longer has the offset that was copied
 	equal
@@ -98,7 +103,7 @@ func (c *comparison) compareGroup(g api.Group) {
 		matters := g.IsListed
 		for _, o := range g.Offsets {
 			t := c.topics[o.Topic]
-			matters = matters || t != nil && t.State != FailedOver && o.Writer != api.ByConsumer
+			matters = matters || t != nil && c.mustMatch(t) && o.Writer != api.ByConsumer
 		}
 		c.about(api.KindOffsets, "", g.ID).add(matters, "remove the cause, or change the groups with "+c.command("alter")+" --groups", "%s", g.Unreadable)
 		return
@@ -112,7 +117,7 @@ func (c *comparison) compareGroup(g api.Group) {
 		}
 		readsCopy = readsCopy || t.State == Copying && o.Source >= 0
 		if v, want := c.judge(g, o, t); v != equal {
-			blocks := v <= redelivered && t.State != FailedOver
+			blocks := v <= redelivered && c.mustMatch(t)
 			if tallies[v].count++; tallies[v].count == 1 || blocks && !tallies[v].blocks {
 				tallies[v].first, tallies[v].want, tallies[v].blocks = o, want, blocks
 			}
@@ -133,6 +138,9 @@ func (c *comparison) judge(g api.Group, o api.GroupOffset, t *Topic) (_ verdict,
 	if o.Source < 0 {
 		if o.Writer == api.ByMirror && t.State == Copying {
 			return expired, -1
+		}
+		if g.IsListed && o.Destination > 0 && t.State == Copying {
+			return begun, -1
 		}
 		return equal, -1
 	}
@@ -174,6 +182,7 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	}
 	name, more := fmt.Sprintf("%s-%d", o.Topic, o.Partition), andMore(t.count, "partitions")
 	reset := fmt.Sprintf("ottla %s --reset-offsets --execute --group %s --topic %s:%d --to-offset %d", tool, word(g.ID), o.Topic, o.Partition, t.want)
+	forget := fmt.Sprintf("ottla %s --delete-offsets --group %s --topic %s", tool, word(g.ID), o.Topic)
 	remedy := "set it at the destination with " + reset
 	switch mayCopy := c.topics[o.Topic].State == Copying && MayOverwrite(o); {
 	case mayCopy && g.IsInUse:
@@ -183,7 +192,11 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	}
 	about := c.about(api.KindOffsets, o.Topic, g.ID)
 	if v == ahead && o.Writer == api.ByUnknown {
-		remedy = "if its consumers have read that far, use --accept offsets; otherwise " + remedy
+		accept := "use --accept offsets"
+		if c.topics[o.Topic].isWritable() {
+			accept = c.accepting(api.KindOffsets)
+		}
+		remedy = "if its consumers have read that far, " + accept + "; otherwise " + remedy
 	}
 	both := fmt.Sprintf("group %q is at offset %d of %s at the destination, and at %d at the source", g.ID, o.Destination, name, o.Source)
 	switch v {
@@ -198,11 +211,13 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	case redelivered:
 		c.about(api.KindRedelivery, o.Topic, g.ID).block("let its consumers finish all records at the source, or use --accept redelivery",
 			"share group %q has processed %d records of %s beyond its start offset %d, and would get them again%s", g.ID, t.want, name, o.Source, more)
+	case begun:
+		about.warn("if that was only a test, run "+forget+"; the mirror then copies the source's offsets again",
+			"group %q is at offset %d of %s at the destination, and has no offset for it at the source%s", g.ID, o.Destination, name, more)
 	case beyondEnd:
 		about.warn("it continues after that record", "group %q has committed offset %d of %s, beyond the last record%s", g.ID, o.Source, name, more)
 	case expired:
-		about.warn(fmt.Sprintf("to let it start afresh, run ottla %s --delete-offsets --group %s --topic %s", tool, word(g.ID), o.Topic),
-			"group %q keeps the copied offset %d of %s, which the source no longer has%s", g.ID, o.Destination, name, more)
+		about.warn("to let it start afresh, run "+forget, "group %q keeps the copied offset %d of %s, which the source no longer has%s", g.ID, o.Destination, name, more)
 	case equal:
 	}
 }

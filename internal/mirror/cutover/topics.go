@@ -55,6 +55,18 @@ type SourcePartition struct {
 
 func (t *Topic) isWritable() bool { return t.State == Promoted || t.State == FailedOver }
 
+// mustMatch reports whether a difference in a topic blocks. A rehearsal under load has to accept missing records, so
+// that excuses nothing until the whole mirror is promoted.
+func (c *comparison) mustMatch(t *Topic) bool { return t.State != FailedOver || !c.IsClosed }
+
+// accepting says how to accept a finding about a promoted topic. --accept would also cover the topics that are still copied.
+func (c *comparison) accepting(kind api.Kind) string {
+	if c.isCopying() {
+		return "promote the other topics with --topic before you use --accept " + string(kind)
+	}
+	return "use --accept " + string(kind)
+}
+
 func (c *comparison) compareTopic(t *Topic) {
 	about := c.about(api.KindTopics, t.Name, "")
 	exclude := "leave it out with " + c.command("alter") + " --exclude"
@@ -171,23 +183,27 @@ func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePart
 
 // comparePromoted checks a topic of an earlier wave or of a rehearsal.
 func (c *comparison) comparePromoted(t *Topic, copyAgain string) {
-	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and use --accept records"
+	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and " + c.accepting(api.KindRecords)
+	repair := "repair the source, or " + c.accepting(api.KindRecords)
 	switch {
 	case t.IsRecreated:
 		c.about(api.KindTopics, t.Name, "").block("save its records, and "+copyAgain,
 			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
 	case t.IsUnread:
-		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, "repair the source", "the promoted topic %s was not compared: %s", t.Name, t.Lost)
+		c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), repair, "the promoted topic %s was not compared: %s", t.Name, t.Lost)
 	case t.Lost != "" && !c.IsClosed:
 		c.about(api.KindUnchecked, t.Name, "").warn("if the source still has it, grant Describe on it to the mirror's user",
 			"the promoted topic %s was not compared: %s", t.Name, t.Lost)
 	case t.LeftBehind > 0:
-		// A rehearsal under load has to accept missing records, so that does not excuse them at the final promotion.
-		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted || !c.IsClosed, remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
+		c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
 	default:
+		if len(t.Source) > len(t.Destination) {
+			c.about(api.KindTopics, t.Name, "").warn(fmt.Sprintf("run ottla topics --alter --topic %s --partitions %d", t.Name, len(t.Source)),
+				"the promoted topic %s has %d partitions at the source, and %d at the destination", t.Name, len(t.Source), len(t.Destination))
+		}
 		for i, at := range t.Source {
 			if at.HighWatermark < 0 {
-				c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, "repair the source",
+				c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), repair,
 					"the end of the promoted %s-%d at the source is unknown: %s", t.Name, i, at.Unread)
 				return
 			}

@@ -177,6 +177,7 @@ func TestPromotionBesideCoordinatorsOfAnEarlierRelease(t *testing.T) {
 	commit(0)
 	u.await("create --topics .* --mirror m --source "+u.sourceAddress, "Created")
 	u.await("promote --quiet-time 0s --timeout 1m --mirror m --topic other", "Topics now writable: 1")
+	shop.Check(t, u.try("failover --mirror m --topic other", "runs a release before 0.6.0"))
 	u.servers[0].Stop(t) // the other nodes take over its groups
 	u.nodes[0].Program = servertest.Binary(t)
 	u.start(0)
