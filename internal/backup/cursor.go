@@ -132,7 +132,9 @@ func (k *cursor) startOver() {
 	default:
 		k.r.logger.Warn("The backup was behind for longer than delete.retention.ms, and may have missed deletions; copying the partition anew",
 			"partition", k.name, "behindSince", archive.FormatTime(k.copy.SyncedMs))
-		k.r.status.FullCopies++
+		if k.r.status.FullCopies++; k.copy.CreatedMs >= k.r.startedMs {
+			k.r.overdue[k.topic.name] = true
+		}
 		k.hasRestarted = true
 		k.restart(k.Start)
 	}

@@ -103,6 +103,7 @@ func (r *round) decide() {
 		switch t.err = source.ForBackup(t.err); {
 		case t.err == nil:
 			t.FirstMs, t.Lacks, t.WholeMs = cmp.Or(t.FirstMs, c.TimeMs), "", 0
+			delete(r.overdue, t.name)
 		case t.previous != nil && t.previous.Lacks == "":
 			t.Lacks, t.WholeMs = t.err.Error(), r.last.TimeMs
 		default:
@@ -121,6 +122,16 @@ func (r *round) shortfall() error {
 	for _, section := range slices.Sorted(maps.Keys(r.checkpoint.Stale)) {
 		if cause := r.checkpoint.Stale[section]; cause != errNoClusterAccess.Error() {
 			return errors.New(cause)
+		}
+	}
+	return nil
+}
+
+// setback fails while a topic's copy starts over. Its records are then no progress, since the next copy is no faster.
+func (r *round) setback() error {
+	for _, t := range r.topics {
+		if r.overdue[t.name] {
+			return fmt.Errorf("a full copy of topic %s takes longer than delete.retention.ms; raise that setting or the throttle", t.name)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -89,6 +90,9 @@ type writer struct {
 	notBefore  time.Duration            // of the next Fetch, under a throttle or a quota
 	olderSince map[uint64]time.Duration // by copy: since when the cluster has named an older leader epoch
 	warned     map[string]bool
+	startedMs  int64
+	// overdue has the topics in which the writer has given up a copy that it began itself, and that were not whole since.
+	overdue map[string]bool
 }
 
 // Run writes checkpoints until it is stopped or fenced. It returns the failure of its first attempt, since
@@ -97,6 +101,7 @@ func Run(t *task.Task, o Options) error {
 	w := &writer{
 		Options: o, task: t, logger: t.Env.Logger(), archive: &archive.Archive{Task: t, Store: o.Store}, name: archive.Owner(t.Env.Rand().Uint64()),
 		idle: map[string][]*rpc.Client{}, olderSince: map[uint64]time.Duration{}, warned: map[string]bool{},
+		startedMs: t.NowMs(), overdue: map[string]bool{},
 	}
 	w.cluster = source.New(source.Options{Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap})
 	defer w.close()
@@ -118,7 +123,9 @@ func Run(t *task.Task, o Options) error {
 				nextWarning = now + warningInterval
 			}
 		case r.isUnfinished && r.bytes > 0:
-			progressed, pause = now, 0
+			if pause = 0; r.setback() == nil {
+				progressed = now
+			}
 		case o.Once && r.shortfall() == nil:
 			return nil
 		case o.Once:
@@ -127,7 +134,7 @@ func Run(t *task.Task, o Options) error {
 			pause = r.started + o.Interval - now
 		}
 		if o.Once && now-progressed > patience {
-			return fmt.Errorf("the backup is incomplete after %v without progress: %w", patience, err)
+			return fmt.Errorf("the backup is incomplete after %v without progress: %w", patience, cmp.Or(r.setback(), err))
 		}
 		t.Sleep(pause)
 	}

@@ -79,6 +79,17 @@ func TestBackupThatWasAwayBringsNoDeletedKeyBack(t *testing.T) {
 	r.expect(r.setting("t-after", "delete.retention.ms") == "5000", "delete.retention.ms is %s", r.setting("t-after", "delete.retention.ms"))
 }
 
+func TestBackupOnceEndsIfEachFullCopyTakesTooLong(t *testing.T) {
+	r := newBackupRun(t, 1, oneNode(fastCleaner...), oneNode())
+	r.must(r.src.createTopic("t", 1, 1, "cleanup.policy=compact", "segment.ms=1000", "delete.retention.ms=12000"))
+	for i := range 40 {
+		r.produce(r.src, "t", fmt.Sprintf("%d=%0100d", i, i), "hot=1")
+	}
+	r.idle(10 * time.Second)
+	r.options.Throttle = 200
+	r.refused(r.finish(r.launchBackup(true /* once */)), "a full copy of topic t takes longer than delete.retention.ms")
+}
+
 func TestBackupExpiryKeepsOldKeys(t *testing.T) {
 	for _, fullCopies := range []time.Duration{time.Hour, 10 * time.Second} {
 		r, first := newBackedUpTopic(t, briefTombstones...)

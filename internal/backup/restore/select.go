@@ -11,7 +11,8 @@ import (
 // leastSlack is how far a checkpoint may at least lie before the time that it stands for.
 const leastSlack = time.Minute
 
-func slackMs(c *archive.Checkpoint) int64 { return max(leastSlack.Milliseconds(), 2*c.IntervalMs) }
+// SlackMs returns how much older than a checkpoint another may be that stands in for it.
+func SlackMs(c *archive.Checkpoint) int64 { return max(leastSlack.Milliseconds(), 2*c.IntervalMs) }
 
 // Select returns the last checkpoint up to a time, or the newest if atMs is 0. It fails if the backup was
 // not running at about that time.
@@ -42,7 +43,7 @@ func Select(a *archive.Archive, atMs int64) (*archive.Checkpoint, error) {
 			return nil, fmt.Errorf("no checkpoint up to %s can be read; run ottla backup verify", archive.FormatTime(atMs))
 		}
 		return nil, fmt.Errorf("%s is before the backup, which begins at %s", archive.FormatTime(atMs), archive.FormatTime(oldest.TimeMs))
-	case atMs-c.TimeMs > slackMs(c) || atMs > a.Task.NowMs():
+	case atMs-c.TimeMs > SlackMs(c) || atMs > a.Task.NowMs():
 		return nil, fmt.Errorf("the backup has no checkpoint near %s; --at %s selects the last one before it", archive.FormatTime(atMs), archive.FormatTime(c.TimeMs))
 	}
 	return c, nil
@@ -77,7 +78,7 @@ func (o *Options) checkGroups(a *archive.Archive, c *archive.Checkpoint) error {
 	if cause != "" && o.NeedsGroups && !o.AcceptLag {
 		var isRead bool
 		err := a.Back(c.Number-1, 1, func(_ int64, earlier *archive.Checkpoint, _ error) bool {
-			isNear := earlier != nil && c.TimeMs-earlier.TimeMs <= slackMs(c)
+			isNear := earlier != nil && c.TimeMs-earlier.TimeMs <= SlackMs(c)
 			isRead = isNear && earlier.Stale[archive.Groups] == ""
 			return isNear && !isRead
 		})
@@ -106,7 +107,7 @@ func (o *Options) choose(a *archive.Archive) (*archive.Checkpoint, error) {
 	}
 	numbers, err := a.Range()
 	for c := last; err == nil && c.Number > numbers.First; {
-		if c, _, err = a.Newest(archive.Range{First: numbers.First, Last: c.Number - 1}); c == nil || max(o.AtMs, last.TimeMs)-c.TimeMs > slackMs(last) {
+		if c, _, err = a.Newest(archive.Range{First: numbers.First, Last: c.Number - 1}); c == nil || max(o.AtMs, last.TimeMs)-c.TimeMs > SlackMs(last) {
 			break
 		}
 		if !o.hasTopicsOf(c, last) {

@@ -125,3 +125,12 @@ func TestRestoreTakesNoEarlierCheckpointThatLacksATopic(t *testing.T) {
 	s.run(line+" --topics [ap].*", 1, "lacks a part of")
 	s.run(line+" --topics audit --groups .*", 0) // the groups were read less than a minute earlier
 }
+
+func TestVerifyFailsIfATopicWasNeverWhole(t *testing.T) {
+	s := newSite(t)
+	s.produce("orders", "d=1")
+	s.runUntil(runLine+" --throttle 1", listLine, "incomplete")
+	s.run("ottla backup verify --store s3://backups/prod", 1, "lack a part of topic orders")
+	s.backUp()
+	s.run("ottla backup verify --store s3://backups/prod", 0)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/backup/upkeep"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
@@ -49,15 +50,38 @@ func (s *session) verify() error {
 			return err
 		}
 		s.printf("Read %d checkpoints and %d data objects with %s.", report.Checkpoints, report.DataObjects, size(report.Bytes))
+		gaps, err := s.lastingGaps(a)
+		if err != nil {
+			return err
+		}
 		var differences []string
 		if compare != nil {
 			differences, err = compare(a)
 		}
-		if n := len(report.Problems) + len(differences); n > 0 && err == nil {
+		if n := len(report.Problems) + gaps + len(differences); n > 0 && err == nil {
 			err = fmt.Errorf("the verification has failed; problems: %d", n)
 		}
 		return err
 	})
+}
+
+// lastingGaps prints and counts the topics that the newest checkpoint lacks a part of, and no recent one has whole.
+func (s *session) lastingGaps(a *archive.Archive) (count int, _ error) {
+	numbers, err := a.Range()
+	if err != nil {
+		return 0, err
+	}
+	c, _, err := a.Newest(numbers) // the report has the damage
+	if c == nil {
+		return 0, err
+	}
+	for _, name := range c.State.Topics.Keys() {
+		if t := c.State.Topics[name]; t.Lacks != "" && c.TimeMs-t.WholeMs > restore.SlackMs(c) {
+			count++
+			s.printf("The newest checkpoints lack a part of topic %s: %s.", name, t.Lacks)
+		}
+	}
+	return count, err
 }
 
 func (s *session) comparison() (func(*archive.Archive) ([]string, error), error) {
