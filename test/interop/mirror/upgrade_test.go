@@ -3,6 +3,7 @@
 package mirror
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -183,6 +184,14 @@ func TestPromotionBesideCoordinatorsOfAnEarlierRelease(t *testing.T) {
 	u.start(0)
 	u.awaitBrokers(3)
 
+	admin := kadm.NewClient(shop.Client(t, u.bootstrap()))
+	shop.Eventually(t, func() error { // a member would keep the first copy out
+		offsets, err := admin.FetchOffsets(t.Context(), "g")
+		if _, isCopied := offsets.Lookup("t", 0); err == nil && !isCopied {
+			err = errors.New("group g has no offset for t-0")
+		}
+		return err
+	})
 	member := joinAndRead(t, u.bootstrap(), "g", "other", 0, 1)
 	u.write("t", 1)
 	commit(2)
@@ -192,7 +201,6 @@ func TestPromotionBesideCoordinatorsOfAnEarlierRelease(t *testing.T) {
 	u.await("plan --quiet-time 0s --mirror m", "Groups compared: 4. Findings that block a promotion: 0.")
 	shop.Check(t, u.try(promote+"1m", "Topics now writable: 1"))
 	joinAndRead(t, u.bootstrap(), "g", "t", 1, 2).Close()
-	admin := kadm.NewClient(shop.Client(t, u.bootstrap()))
 	for _, group := range groups {
 		offsets, err := admin.FetchOffsets(t.Context(), group)
 		if copied, _ := offsets.Lookup("t", 0); err != nil || copied.At != 2 {
