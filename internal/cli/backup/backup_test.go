@@ -22,6 +22,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/configs"
 	"github.com/ottla-io/ottla/internal/cli/mirror"
+	"github.com/ottla-io/ottla/internal/cli/partition"
 	"github.com/ottla-io/ottla/internal/cli/topic"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/ottlatest"
@@ -38,7 +39,7 @@ func ottla(ctx context.Context, args ...string) (code int, output string) {
 	var out strings.Builder
 	s := &command.Streams{Out: &out, Err: &out}
 	root := &cobra.Command{Use: "ottla", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), mirror.New(s))
+	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), partition.NewGetOffsets(s), mirror.New(s))
 	command.Prepare(s, root)
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)

@@ -38,8 +38,9 @@ func (s *site) runUntil(line, probe, text string) {
 	<-exited
 }
 
-// failOver backs the site up, interrupts a restore amid the records of orders, and makes one of its topics writable.
-func (s *site) failOver(restore, topic string) {
+// interrupt backs the site up, and interrupts a restore amid the records of orders, once it has created a topic.
+// It returns the line that fails the restore's mirror over.
+func (s *site) interrupt(restore, topic string) (failover string) {
 	producer := newClient(s.T, s.cluster, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 12 { // more than one response holds
 		must(s.T, producer.ProduceSync(s.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 900_000)}).FirstErr())
@@ -47,13 +48,13 @@ func (s *site) failOver(restore, topic string) {
 	s.backUp()
 	s.runUntil(restore+" --throttle 1000", "ottla topics --bootstrap-server kafka-1:9092 --list", topic)
 	name := regexp.MustCompile(`restore-\w+-\d+`).FindString(s.run("ottla mirror list --bootstrap-server kafka-1:9092", 0))
-	s.run("ottla mirror failover --bootstrap-server kafka-1:9092 --mirror "+name+" --topic "+topic, 0)
+	return "ottla mirror failover --bootstrap-server kafka-1:9092 --mirror " + name
 }
 
 func TestRestoreFailsIfAFailoverHasLeftRecordsBehind(t *testing.T) {
 	s := newSite(t)
 	line := restoreLine + "--rename orders=copy"
-	s.failOver(line, "copy")
+	s.run(s.interrupt(line, "copy"), 0)
 	for range 15 { // the log is now as long as the checkpoint's
 		s.produce("copy", "new=1")
 	}
@@ -66,8 +67,12 @@ func TestRestoreFailsIfAFailoverHasLeftAGroupBehind(t *testing.T) {
 	offsets.AddOffset("prices", 0, 0, -1)
 	must(t, s.admin.CommitAllOffsets(t.Context(), "shop", offsets))
 	line := restoreLine + "--rename orders=copy,prices=empty"
-	s.failOver(line, "empty")
-	s.run(line+" --groups shop", 1, `group "shop" has no offset for empty-0`, "cannot continue")
+	failover := s.interrupt(line, "empty")
+	s.run(failover+" --topic empty", 0)
+	line += " --groups shop"
+	s.runUntil(line, "ottla get-offsets --bootstrap-server kafka-1:9092", "copy:0:15") // the group blocks the promotion
+	s.run(failover, 0)
+	s.run(line, 1, `group "shop" has no offset for empty-0`, "cannot continue")
 }
 
 func TestRestoreRefusesAPatternThatMatchesNoGroup(t *testing.T) {
