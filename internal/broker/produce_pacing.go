@@ -25,6 +25,10 @@ var (
 // send it again at once.
 const memorylessBackoff = 5 * time.Second
 
+// slowestCommit is what an admitted write can take on a saturated link. One whose retry would be a duplicate is
+// admitted only while it has that time.
+const slowestCommit = 15 * time.Second
+
 // pace appends the request's records now, later or never.
 func (c *produceCall) pace(a *replica.Append) {
 	flow := c.ctx.Flow
@@ -33,17 +37,18 @@ func (c *produceCall) pace(a *replica.Append) {
 		return
 	}
 	waited, patience := flow.Waited(a.Timeout)
-	if patience == 0 || waited > 0 && isIdempotent(a) {
+	forCommit := min(max(patience/3, slowestCommit), patience/2)
+	if patience == 0 || isIdempotent(a) {
 		waited, patience = 0, max(patience, a.Timeout)
+		forCommit = patience / 3
 	}
 	switch {
-	case waited > patience*9/10:
+	case waited > patience*9/10, waited > patience-forCommit && a.HasBacklog():
 		c.refuse(a, errWaitedTooLong)
 	case c.b.replicas.Admit(a):
 		c.append(a)
 	case flow.Hold():
-		// The last third is for the followers.
-		c.b.replicas.AwaitAdmission(a, c.b.env.Monotonic()+patience*2/3-waited, func(admitted bool) {
+		c.b.replicas.AwaitAdmission(a, c.b.env.Monotonic()+patience-forCommit-waited, func(admitted bool) {
 			if admitted {
 				c.append(a)
 			} else {

@@ -27,14 +27,18 @@ func (m *Manager) Admit(a *Append) bool {
 	if m.Pacer.Admit(&a.paced) {
 		return true
 	}
-	if slices.ContainsFunc(a.Entries, func(e AppendEntry) bool { return e.Err == nil && e.Partition.hasBacklog() }) {
+	if a.HasBacklog() {
 		return false
 	}
 	a.paced.NoteNoBacklog()
 	return m.Pacer.Admit(&a.paced)
 }
 
-// hasBacklog reports whether a write would wait behind many uncommitted bytes. It may read the log's index.
+// HasBacklog reports whether a would wait behind many uncommitted bytes. It may read the logs' indexes.
+func (a *Append) HasBacklog() bool {
+	return a.Acks == AcksAll && slices.ContainsFunc(a.Entries, func(e AppendEntry) bool { return e.Err == nil && e.Partition.hasBacklog() })
+}
+
 func (p *Partition) hasBacklog() bool {
 	log := p.Log()
 	if log == nil {

@@ -72,6 +72,8 @@ type streamPosition struct {
 	// follower cannot continue from until the next seek.
 	paused  bool
 	refusal int16 // an error of a confirmation, for the next push
+	// isDrained is set while the last read has left nothing to send, and nothing has changed since.
+	isDrained bool
 	// unsent belongs to the push in progress, which uses it without the lock.
 	unsent unsentSize
 

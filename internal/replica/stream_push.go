@@ -17,6 +17,10 @@ const backlogPerPush = 64
 // new high watermark or log start offset waits for the next push, as it would for the next response. The
 // caller holds mu.
 func (st *stream) onChange(p *sessionPartition) bool {
+	if p.isDrained { // with its old turn, it would overtake those that wait
+		p.isDrained = false
+		st.session.nextTurn(p)
+	}
 	if !st.due && !p.paused && !p.inBacklog && !p.dropped {
 		st.due = p.source == nil || p.source.hasNewsFor(st.request.replicaID, &p.part)
 	}
@@ -211,7 +215,7 @@ func (p *sessionPartition) advance(r *FetchResult) {
 
 // requeue decides where a partition waits after a push has read it. progress says that the push has records.
 func (st *stream) requeue(p *sessionPartition, part *FetchPart, r *FetchResult, progress bool) {
-	p.class.IsCopy = r.outsideISR
+	p.class.IsCopy, p.isDrained = r.outsideISR, p.part.Offset >= r.logEnd && !p.changed
 	switch {
 	case p.paused:
 		p.unready = true

@@ -4,7 +4,7 @@ func init() {
 	mutantsByTest["TestSlownessSeeds"] = []mutant{
 		{"every write is admitted at once", "replica/admit.go", "if a.Acks != AcksAll {", "if ON || a.Acks != AcksAll {"},
 		{"a window never forgets", "replica/pacing/lane.go", "budget.Recent{Period: horizon}", "budget.Recent{Period: planted.Pick(ON, time.Hour, horizon)}"},
-		{"a write waits beyond its client's timeout", "broker/produce_pacing.go", "patience*2/3-waited,", "planted.Pick(ON, time.Hour, patience*2/3-waited),"},
+		{"a write waits beyond its client's timeout", "broker/produce_pacing.go", "patience-forCommit-waited,", "planted.Pick(ON, time.Hour, patience-forCommit-waited),"},
 		{"later requests overtake a refused one", "broker/produce_pacing.go", "	c.ctx.Flow.Refuse(err.message)\n", "	if !ON {\n		c.ctx.Flow.Refuse(err.message)\n	}\n"},
 	}
 	mutantsByTest["TestALargeWrite.*"] = []mutant{

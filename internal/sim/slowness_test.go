@@ -158,6 +158,9 @@ func (p slownessPlan) start(t *testing.T) *slownessRun {
 	if !p.streaming {
 		layout.Settings = append(layout.Settings, withoutStreaming)
 	}
+	if p.bottleneck == slowDisk { // a simulated node hangs during a write, and a real one goes on with its heartbeats
+		layout.Settings = append(layout.Settings, "broker.session.timeout.ms=60000")
+	}
 	if p.bottleneck == slowFsyncs {
 		layout.Settings = append(layout.Settings, "log.flush.interval.messages=1")
 	}
@@ -272,7 +275,7 @@ func (r *slownessRun) play() error {
 		if phase > 0 {
 			r.setRate(rate)
 		}
-		capacity += float64(rate) * p.phase.Seconds()
+		capacity += p.reachableRate(rate) * p.phase.Seconds()
 		for end := r.Now() + p.phase; r.Now() < end; {
 			if moves == 0 && r.Now()-began > total/6 {
 				r.assign("copied", 1, 2)
@@ -329,6 +332,19 @@ func (r *slownessRun) moved() (bytes int64) {
 	return bytes
 }
 
+// reachableRate returns how much of a bottleneck's rate the producers' requests in flight can use. If they travel
+// together, they take one round trip with a stream and up to three with Fetch, beside their time in the bottleneck.
+func (p slownessPlan) reachableRate(rate int) float64 {
+	if rate == 0 || p.bottleneck == clientQuota {
+		return float64(rate)
+	}
+	inFlight, roundTrips := float64(p.producers*p.producer.maxInFlight()*p.producer.batchBytes), 2*p.delay
+	if !p.streaming {
+		roundTrips *= 3
+	}
+	return inFlight / (roundTrips.Seconds() + inFlight/float64(rate))
+}
+
 func checkRate(moved int64, capacity float64) error {
 	if float64(moved) < 0.8*capacity {
 		return fmt.Errorf("the producers and the copy use %.0f%% of the bottleneck", 100*float64(moved)/capacity)
@@ -354,10 +370,14 @@ func (r *slownessRun) checkBystanders() error {
 
 // checkInterruptions demands that no request fails which Kafka would answer in time. There a request waits for those
 // ahead of it in the sockets, of which Kafka takes one at a time from each connection. A request is refused
-// after two thirds of its client's patience, and the bottleneck also has to carry the copy.
+// after half or two thirds of its client's patience, and the bottleneck also has to carry the copy.
 func (r *slownessRun) checkInterruptions() error {
 	p := r.plan.producer
-	queued := min(int64(p.maxInFlight()*p.batchBytes), p.sendBuffer+200_000+2*int64(p.batchBytes))
+	queued := p.sendBuffer + 200_000 + 2*int64(p.batchBytes)
+	// Behind a receive buffer that is full, the broker must assume a full send buffer, unless a retry does no harm.
+	if inFlight := int64(p.maxInFlight() * p.batchBytes); p.idempotent || inFlight < 128<<10+int64(p.batchBytes) {
+		queued = min(queued, inFlight)
+	}
 	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued/rate)*time.Second > p.patience/3 {
 		return nil
 	}

@@ -38,11 +38,11 @@ type Throttle struct {
 	rate       int64   // bytes per second
 	tokens     float64 // in bytes; negative when overdrawn
 	refilledAt time.Duration
-	drainedAt  time.Duration // when a copy last used up most tokens, or 0 if the last one did not
+	drainedAt  time.Duration // when a copy last used up most tokens, or 0
 }
 
-// slowRoundWindows is the longest time between two steps of a copy, in windows, for which no tokens are lost.
-const slowRoundWindows = 10
+// For slowRoundWindows after a copy has used up its tokens, the bucket holds those of slowCapacityWindows.
+const slowRoundWindows, slowCapacityWindows = 30, 10
 
 // New returns a Throttle with an Unlimited rate. window and windows are the size and the number of
 // the quota windows.
@@ -64,8 +64,8 @@ func (t *Throttle) SetRate(rate int64) {
 func (t *Throttle) refill() {
 	now := t.env.Monotonic()
 	capacity := t.window
-	if round := now - t.drainedAt; t.drainedAt > 0 && round <= slowRoundWindows*t.window {
-		capacity = max(capacity, round)
+	if t.drainedAt > 0 && now-t.drainedAt <= slowRoundWindows*t.window {
+		capacity *= slowCapacityWindows
 	}
 	t.tokens = min(t.tokens+float64(t.rate)*(now-t.refilledAt).Seconds(), float64(t.rate)*capacity.Seconds())
 	t.refilledAt = now
@@ -127,7 +127,7 @@ func (t *Throttle) Record(n int) {
 	// Replicas in the ISR use up tokens but are never delayed, so they can overdraw the bucket
 	// without limit. Cap the debt, so that their traffic cannot starve the other replicas forever.
 	t.tokens = max(t.tokens-float64(n), -float64(t.rate)*t.maxDebt.Seconds())
-	if t.drainedAt = 0; t.tokens < float64(t.rate)*t.window.Seconds()/2 {
+	if t.tokens < float64(t.rate)*t.window.Seconds()/2 {
 		t.drainedAt = t.refilledAt
 	}
 }

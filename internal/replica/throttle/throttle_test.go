@@ -9,7 +9,7 @@ import (
 
 func TestACopyWithSlowRoundsGetsItsRateAndAnIdleOneNoBurst(t *testing.T) {
 	const rate = 1000
-	for round, want := range map[time.Duration]int64{4 * time.Second: 4 * rate, time.Minute: rate} {
+	for round, want := range map[time.Duration]int64{4 * time.Second: 4 * rate, 20 * time.Second: 10 * rate, time.Minute: rate} {
 		w := sim.NewWorld(1, sim.Options{})
 		throttle := New(w.NewNode("n"), time.Second, 11)
 		throttle.SetRate(rate)
