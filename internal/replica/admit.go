@@ -27,18 +27,14 @@ func (m *Manager) Admit(a *Append) bool {
 	if m.Pacer.Admit(&a.paced) {
 		return true
 	}
-	if a.HasBacklog() {
+	if slices.ContainsFunc(a.Entries, func(e AppendEntry) bool { return e.Err == nil && e.Partition.hasBacklog() }) {
 		return false
 	}
 	a.paced.NoteNoBacklog()
 	return m.Pacer.Admit(&a.paced)
 }
 
-// HasBacklog reports whether a would wait behind many uncommitted bytes. It may read the logs' indexes.
-func (a *Append) HasBacklog() bool {
-	return a.Acks == AcksAll && slices.ContainsFunc(a.Entries, func(e AppendEntry) bool { return e.Err == nil && e.Partition.hasBacklog() })
-}
-
+// hasBacklog reports whether a write would wait behind many uncommitted bytes. It may read the log's index.
 func (p *Partition) hasBacklog() bool {
 	log := p.Log()
 	if log == nil {
@@ -84,15 +80,18 @@ func (p *Partition) updatePacing() {
 	p.paced.SetFollowers(followers)
 }
 
-// outcome tells what a complete append has meant for the followers.
-func (a *Append) outcome() pacing.Outcome {
+// finishPacing tells the pacer what a complete append has meant for the followers. A duplicate has cost them nothing.
+func (a *Append) finishPacing() {
 	outcome := pacing.Failed
 	for i := range a.Entries {
-		if e := &a.Entries[i]; errors.Is(e.Err, kerr.RequestTimedOut) {
-			return pacing.TimedOut
-		} else if e.Err == nil {
+		switch e := &a.Entries[i]; {
+		case errors.Is(e.Err, kerr.RequestTimedOut):
+			outcome = pacing.TimedOut
+		case e.Err != nil || e.Info.Duplicate:
+			a.paced.SkipPart(i)
+		case outcome == pacing.Failed:
 			outcome = pacing.Committed
 		}
 	}
-	return outcome
+	a.m.Pacer.Finish(&a.paced, outcome)
 }

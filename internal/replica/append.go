@@ -70,7 +70,7 @@ func (m *Manager) NewAppend() *Append {
 
 // Release returns a to the pool.
 func (a *Append) Release() {
-	a.m.Pacer.Finish(&a.paced, a.outcome())
+	a.finishPacing()
 	clear(a.Entries)
 	a.Entries = a.Entries[:0]
 	a.Acks, a.Timeout, a.Options, a.OnAppended = 0, 0, AppendOptions{}, nil

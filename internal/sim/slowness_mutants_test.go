@@ -16,6 +16,9 @@ func init() {
 		{"the high watermark waits for a straggler", "replica/high_watermark.go", "now() >= f.mayJoinAt &&", "(ON || now() >= f.mayJoinAt) &&"},
 		{"one of two slow followers is a straggler", "replica/straggler.go", "s.isOutrun && !s.hasCompany", "ON && s.hasCompany || s.isOutrun && !s.hasCompany"},
 	}
+	mutantsByTest["TestDuplicatesDoNotWidenTheWindow"] = []mutant{
+		{"a duplicate widens the window", "replica/admit.go", "|| e.Info.Duplicate:", "|| !ON && e.Info.Duplicate:"},
+	}
 	mutantsByTest["TestPacingEnds.*"] = []mutant{
 		{"a write counts after its late commit", "replica/pacing/lane.go", "if p.log.HighWatermark() <", "if ON || p.log.HighWatermark() <"},
 		{"a waiting write keeps its lane", "replica/pacing/pacing.go", "&& w.changesLane()", "&& !ON && w.changesLane()"},

@@ -71,3 +71,30 @@ func (r *slownessRun) expectLargeWrite(topic string, want error) {
 		r.t.Fatalf("seed %d: a write to %s got %v after %s, want %v", r.plan.seed, topic, got, took, want)
 	}
 }
+
+// A retry of a committed batch succeeds at once. If that counted as the followers' speed, the window would grow without a bound.
+func TestDuplicatesDoNotWidenTheWindow(t *testing.T) {
+	r := slownessPlan{
+		seed: 1, topics: 1, producers: 1, replicas: []int32{1, 2}, streaming: true,
+		producer: producerPlan{clientLibrary: librdkafka, idempotent: true, batchBytes: 1_000_000, unacked: 1},
+	}.start(t)
+	others := r.createMany(6, 1, 2)
+	r.startProducers()
+	p := r.producers[0]
+	r.await("a write", time.Second, func() bool { return len(p.offsets) > 0 })
+	p.stop = true
+	r.RunFor(6 * time.Second)
+	for range 6 {
+		p.acked--
+		r.client.Do("retry", func() { p.retry(0); p.pump() })
+		r.await("the retry", time.Second, p.isDone)
+	}
+	r.broker(2).machine.Freeze()
+	for _, topic := range others {
+		r.write(topic, "k", -1, 1_000_000, func(time.Duration) {})
+	}
+	r.RunFor(time.Second)
+	if waiting := r.broker(1).node.Replicas().Pacer.Counters().Waiting; waiting != 4 {
+		t.Errorf("seed 1: %d of 6 writes wait, want all but one and a guest", waiting)
+	}
+}

@@ -158,8 +158,9 @@ func (p slownessPlan) start(t *testing.T) *slownessRun {
 	if !p.streaming {
 		layout.Settings = append(layout.Settings, withoutStreaming)
 	}
-	if p.bottleneck == slowDisk { // a simulated node hangs during a write, and a real one goes on with its heartbeats
-		layout.Settings = append(layout.Settings, "broker.session.timeout.ms=60000")
+	if p.bottleneck == slowDisk { // a simulated node hangs during a write, and a real one goes on with its heartbeats and metadata
+		layout.Settings = append(layout.Settings, "broker.session.timeout.ms=60000",
+			"controller.quorum.fetch.timeout.ms=20000", "controller.quorum.request.timeout.ms=20000")
 	}
 	if p.bottleneck == slowFsyncs {
 		layout.Settings = append(layout.Settings, "log.flush.interval.messages=1")
@@ -399,11 +400,19 @@ func (r *slownessRun) checkRecords() error {
 		written[p.topic] += int64(p.acked)
 	}
 	for _, topic := range r.topics {
-		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader != written[topic] || follower != leader {
+		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader != written[topic] && !(leader > written[topic] && r.plan.mustTimeOut()) || follower != leader {
 			return fmt.Errorf("%s has duplicates: %d records were written, the leader has %d and the follower %d", topic, written[topic], leader, follower)
 		}
 	}
 	return nil
+}
+
+// mustTimeOut reports whether a commit can take more than half of the producers' patience, however little is admitted.
+// With Fetch it waits for two responses, each with 1 MiB of each partition. Kafka has duplicates then too.
+func (p slownessPlan) mustTimeOut() bool {
+	rate, response := slices.Min(p.rates), time.Duration(min(p.topics+1, 10))<<20
+	return !p.streaming && !p.producer.idempotent && rate > 0 && p.bottleneck != clientQuota &&
+		2*response*time.Second/time.Duration(rate) > p.producer.patience/2
 }
 
 // compareWithFetch demands that a stream moves about as many bytes as Fetch does in its place.

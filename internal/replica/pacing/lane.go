@@ -158,7 +158,7 @@ func (l *lane) finish(w *Write, outcome Outcome, now time.Duration) {
 		}
 	}
 	if outcome == Committed {
-		l.credit(w.bytes, w.admittedAt, now)
+		l.credit(w.bytes-w.skippedBytes, w.admittedAt, now)
 		l.movedAt, l.overtakenTo = now, max(l.overtakenTo, w.admittedAt)
 	}
 }

@@ -34,9 +34,10 @@ type Write struct {
 	// findsNoBacklog is set if its partitions had few uncommitted bytes of any kind when it arrived.
 	findsNoBacklog bool
 
-	isAdmitted bool
-	admittedAt time.Duration
-	lane       *lane // nil if it has bypassed the lanes
+	isAdmitted   bool
+	admittedAt   time.Duration
+	skippedBytes int64
+	lane         *lane // nil if it has bypassed the lanes
 	// Its neighbors among the writes that count against the lane's window, if isCounted is set.
 	older, newer *Write
 	isCounted    bool
@@ -63,6 +64,13 @@ type Log interface{ HighWatermark() int64 }
 func (w *Write) TimeOutPart(i int, log Log, endOffset int64) {
 	if w.isAdmitted {
 		w.parts[i].log, w.parts[i].endOffset = log, endOffset
+	}
+}
+
+// SkipPart notes that the i-th part of a write has added nothing to its log, and thus says nothing of the followers' speed.
+func (w *Write) SkipPart(i int) {
+	if w.isAdmitted {
+		w.skippedBytes += w.parts[i].bytes
 	}
 }
 
