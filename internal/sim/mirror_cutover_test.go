@@ -210,6 +210,28 @@ func TestPromotionAfterACoordinatorHasMissedTheEndOfARehearsal(t *testing.T) {
 	}
 }
 
+func TestMirrorLeavesOutTheOffsetsOfAnEarlierTopicAtTheSource(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2, Settings: []string{"offsets.topic.replication.factor=1"}}, oneNode())
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "a=1", "b=1")
+	groups := []string{"g0", "g1", "g2", "g3"} // some for each broker
+	for _, group := range groups {
+		r.commit(r.src, group, "t", 2, 0)
+	}
+	r.must(r.src.Shutdown(r.src.broker(2)))
+	r.deleteTopic(r.src, "t")
+	r.RunFor(5 * time.Second)
+	r.must(r.src.createTopic("t", 1, 1))
+	r.src.Restart(r.src.broker(2))
+	r.produce(r.src, "t", "a=2", "b=2", "c=2")
+	r.RunFor(10 * time.Second)
+	r.must(r.create(r.spec("t")))
+	r.promote(api.Promotion{})
+	for _, group := range groups {
+		r.expectOffset(group, "t", -1)
+	}
+}
+
 func TestPromotionAwaitsAGroupThatTheSourceHides(t *testing.T) {
 	r := newMirroredTopic(t, openAuthorizer)
 	r.hideGroups()

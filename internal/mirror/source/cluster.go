@@ -47,12 +47,16 @@ type Cluster struct {
 	connections map[string]*connection // by address
 	known       []string               // the brokers' addresses in the last metadata
 	knownID     string                 // the cluster id in the last metadata
+	topicIDs    map[string]uuid.UUID   // by name, from the last metadata that had the topic
+	confirmed   map[groupTopic]bool    // see dropStale
 	turn        int
 	closed      bool
 }
 
 // New returns a Cluster that has not connected yet.
-func New(o Options) *Cluster { return &Cluster{Options: o, connections: map[string]*connection{}} }
+func New(o Options) *Cluster {
+	return &Cluster{Options: o, connections: map[string]*connection{}, topicIDs: map[string]uuid.UUID{}}
+}
 
 // Close ends the connections. Running and later requests fail.
 func (c *Cluster) Close() {
@@ -198,6 +202,11 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 		switch {
 		case err == nil:
 			c.known, c.knownID, conn.isIdentified = m.Addresses(), m.ClusterID, true
+			for name, t := range m.Topics {
+				if t.Err == nil {
+					c.topicIDs[name] = t.ID
+				}
+			}
 			if !slices.Contains(c.known, conn.addr) { // a second connection to some broker, which may allow only a few
 				conn.closeIfIdle()
 			}

@@ -137,6 +137,7 @@ type commitReader struct {
 	stable   bool
 	isWanted func(topic string) bool
 	results  map[string]Commits
+	topics   map[string][]protocol.OffsetFetchRequestTopics // to ask for, by group; nil for all
 }
 
 var errLeftOut = errors.New("the response leaves the group out")
@@ -144,7 +145,7 @@ var errLeftOut = errors.New("the response leaves the group out")
 // Commits returns the groups' offsets of the wanted topics, by group. With stable, a group fails while a
 // transaction has pending offsets of such a topic.
 func (c *Cluster) Commits(m *Metadata, groups []Group, stable bool, isWanted func(topic string) bool, done func(map[string]Commits)) {
-	r := &commitReader{c, stable, isWanted, make(map[string]Commits, len(groups))}
+	r := &commitReader{Cluster: c, stable: stable, isWanted: isWanted, results: make(map[string]Commits, len(groups))}
 	var consumers, shares []Group
 	for _, g := range groups {
 		if r.results[g.ID] = (Commits{Err: errLeftOut}); g.IsShare {
@@ -153,7 +154,7 @@ func (c *Cluster) Commits(m *Metadata, groups []Group, stable bool, isWanted fun
 			consumers = append(consumers, g)
 		}
 	}
-	inBatches(m, consumers, r.fetchBatch, func(error) {
+	r.fetchConsumers(m, consumers, func() {
 		inBatches(m, shares, r.fetchShares, func(error) {
 			for id, result := range r.results {
 				if errors.Is(result.Err, kerr.GroupAuthorizationFailed) {
@@ -183,11 +184,15 @@ func (r *commitReader) fail(ids []string, err error) {
 	}
 }
 
+func (r *commitReader) fetchConsumers(m *Metadata, groups []Group, done func()) {
+	inBatches(m, groups, r.fetchBatch, func(error) { r.dropStale(m, groups, done) })
+}
+
 func (r *commitReader) fetchBatch(addr string, ids []string, done func(error)) {
 	req := protocol.NewOffsetFetchRequest()
 	req.RequireStable = r.stable
 	for _, id := range ids {
-		req.Groups = append(req.Groups, protocol.OffsetFetchRequestGroup{GroupId: id, MemberEpoch: -1})
+		req.Groups = append(req.Groups, protocol.OffsetFetchRequestGroup{GroupId: id, MemberEpoch: -1, Topics: r.topics[id]})
 	}
 	askBuilt(r.Cluster, addr, func(v rpc.Versions) (protocol.Request, error) {
 		if v[protocol.KeyOffsetFetch].MaxVersion <= OffsetFetchVersion {

@@ -31,7 +31,7 @@ func (r *commitReader) advanceFinished(m *Metadata, shares []Group, done func())
 			return
 		}
 		r.Offsets(leaders, slices.SortedFunc(maps.Keys(partitions), Partition.Compare), Latest, func(ends map[Partition]int64, _ error) {
-			again := &commitReader{r.Cluster, r.stable, r.isWanted, map[string]Commits{}}
+			again := &commitReader{Cluster: r.Cluster, stable: r.stable, isWanted: r.isWanted, results: map[string]Commits{}}
 			for _, g := range finished {
 				again.results[g.ID] = Commits{Err: errLeftOut}
 			}
