@@ -43,7 +43,7 @@ func (c *produceCall) pace(a *replica.Append) {
 		forCommit = patience / 3
 	}
 	switch {
-	case waited > patience*9/10:
+	case waited > patience*9/10, waited > patience-forCommit && waited+2*a.LatestWriteTime() > patience:
 		c.refuse(a, errWaitedTooLong)
 	case c.b.replicas.Admit(a):
 		c.append(a)

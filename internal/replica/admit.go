@@ -34,6 +34,16 @@ func (m *Manager) Admit(a *Append) bool {
 	return m.Pacer.Admit(&a.paced)
 }
 
+// LatestWriteTime returns how long the slowest of a's partitions has taken for its latest write with acks=all.
+func (a *Append) LatestWriteTime() (took time.Duration) {
+	for i := range a.Entries {
+		if e := &a.Entries[i]; e.Err == nil && a.Acks == AcksAll {
+			took = max(took, e.Partition.paced.LatestWriteTime())
+		}
+	}
+	return took
+}
+
 // hasBacklog reports whether a write would wait behind many uncommitted bytes. It may read the log's index.
 func (p *Partition) hasBacklog() bool {
 	log := p.Log()

@@ -379,7 +379,11 @@ func (r *slownessRun) checkInterruptions() error {
 	if inFlight := int64(p.maxInFlight() * p.batchBytes); p.idempotent || inFlight < 128<<10+int64(p.batchBytes) {
 		queued = min(queued, inFlight)
 	}
-	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued/rate)*time.Second > p.patience/3 {
+	refusedAfter := p.patience * 2 / 3
+	if !p.idempotent {
+		refusedAfter = min(refusedAfter, p.patience-15*time.Second)
+	}
+	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued/rate)*time.Second > refusedAfter/2 {
 		return nil
 	}
 	for i, producer := range r.producers {

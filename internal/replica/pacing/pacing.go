@@ -101,8 +101,9 @@ func (p *Pacer) enqueue(w *Write, now time.Duration) *lane {
 // CompletePart notes that the i-th part of a write waits no longer.
 func (p *Pacer) CompletePart(w *Write, i int) {
 	if w.isAdmitted && w.parts[i].partition != nil && !w.parts[i].isComplete {
-		part := &w.parts[i]
-		part.partition.progressAt.Store(int64(p.env.Monotonic()))
+		part, now := &w.parts[i], p.env.Monotonic()
+		part.partition.progressAt.Store(int64(now))
+		part.partition.took.Store(int64(now - w.admittedAt))
 		part.partition.bytes.Add(-part.bytes)
 		part.isComplete = true
 	}

@@ -19,12 +19,16 @@ func (f Followers) With(id int32) Followers { return f | 1<<(uint32(id)%64) }
 type Partition struct {
 	bytes      atomic.Int64
 	progressAt atomic.Int64 // when bytes last fell, or rose from 0
+	took       atomic.Int64 // from the admission of the latest complete part
 	followers  atomic.Uint64
 	waiting    int // the writes that wait in a lane; guarded by Pacer.mu
 }
 
 // SetFollowers sets the brokers that a write to the partition waits for. There are none if the write would fail.
 func (p *Partition) SetFollowers(f Followers) { p.followers.Store(uint64(f)) }
+
+// LatestWriteTime returns how long the partition's latest write has taken from its admission.
+func (p *Partition) LatestWriteTime() time.Duration { return time.Duration(p.took.Load()) }
 
 // Write is one Produce request. The zero value is empty.
 type Write struct {
