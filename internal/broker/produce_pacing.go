@@ -25,9 +25,9 @@ var (
 // send it again at once.
 const memorylessBackoff = 5 * time.Second
 
-// slowestCommit is what an admitted write can take on a saturated link. One whose retry would be a duplicate is
-// admitted only while it has that time.
-const slowestCommit = 15 * time.Second
+// Where a commit takes more than fastCommit, the next can take slowestCommit, as when a copy starts on the same link.
+// A write whose retry would be a duplicate is admitted only while it has that time.
+const fastCommit, slowestCommit = 250 * time.Millisecond, 15 * time.Second
 
 // pace appends the request's records now, later or never.
 func (c *produceCall) pace(a *replica.Append) {
@@ -43,7 +43,7 @@ func (c *produceCall) pace(a *replica.Append) {
 		forCommit = patience / 3
 	}
 	switch {
-	case waited > patience*9/10, waited > patience-forCommit && waited+2*a.LatestWriteTime() > patience:
+	case waited > patience*9/10, waited > patience-forCommit && isTooLate(a, waited, patience):
 		c.refuse(a, errWaitedTooLong)
 	case c.b.replicas.Admit(a):
 		c.append(a)
@@ -61,6 +61,12 @@ func (c *produceCall) pace(a *replica.Append) {
 			c.b.env.AfterFunc(min(memorylessBackoff, (patience-waited)/3), func() { c.finish(a) })
 		})
 	}
+}
+
+// isTooLate reports whether a request that has waited for long in the sockets would be committed after its client's timeout.
+func isTooLate(a *replica.Append, waited, patience time.Duration) bool {
+	took := a.LatestWriteTime()
+	return took > fastCommit && waited+max(2*took, patience/4) > patience
 }
 
 // isIdempotent reports whether the log would recognize a retry of each batch.

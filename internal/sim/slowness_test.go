@@ -371,7 +371,7 @@ func (r *slownessRun) checkBystanders() error {
 
 // checkInterruptions demands that no request fails which Kafka would answer in time. There a request waits for those
 // ahead of it in the sockets, of which Kafka takes one at a time from each connection. A request is refused
-// after half or two thirds of its client's patience, and the bottleneck also has to carry the copy.
+// after half or two thirds of its client's patience, and the copy can take half of the 80% of the bottleneck that are used.
 func (r *slownessRun) checkInterruptions() error {
 	p := r.plan.producer
 	queued := p.sendBuffer + 200_000 + 2*int64(p.batchBytes)
@@ -383,7 +383,7 @@ func (r *slownessRun) checkInterruptions() error {
 	if !p.idempotent {
 		refusedAfter = min(refusedAfter, p.patience-15*time.Second)
 	}
-	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued/rate)*time.Second > refusedAfter/2 {
+	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued)*time.Second/time.Duration(rate) > refusedAfter*2/5 {
 		return nil
 	}
 	for i, producer := range r.producers {
@@ -404,19 +404,25 @@ func (r *slownessRun) checkRecords() error {
 		written[p.topic] += int64(p.acked)
 	}
 	for _, topic := range r.topics {
-		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader != written[topic] && !(leader > written[topic] && r.plan.mustTimeOut()) || follower != leader {
+		var excused int64
+		if r.plan.mayTimeOut() {
+			excused = 4 + written[topic]/20
+		}
+		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader < written[topic] || leader > written[topic]+excused || follower != leader {
 			return fmt.Errorf("%s has duplicates: %d records were written, the leader has %d and the follower %d", topic, written[topic], leader, follower)
 		}
 	}
 	return nil
 }
 
-// mustTimeOut reports whether a commit can take more than half of the producers' patience, however little is admitted.
-// With Fetch it waits for two responses, each with 1 MiB of each partition. Kafka has duplicates then too.
-func (p slownessPlan) mustTimeOut() bool {
-	rate, response := slices.Min(p.rates), time.Duration(min(p.topics+1, 10))<<20
-	return !p.streaming && !p.producer.idempotent && rate > 0 && p.bottleneck != clientQuota &&
-		2*response*time.Second/time.Duration(rate) > p.producer.patience/2
+// mayTimeOut reports whether a commit can take more than half of the producers' patience, however little is admitted. It
+// waits for two pushes or responses, and the latter have 1 MiB of each partition. A few retries are then duplicates.
+func (p slownessPlan) mayTimeOut() bool {
+	rate, ahead := slices.Min(p.rates), time.Duration(4<<20)
+	if !p.streaming {
+		ahead = 2 * time.Duration(min(p.topics+1, 10)) << 20
+	}
+	return !p.producer.idempotent && rate > 0 && p.bottleneck != clientQuota && ahead*time.Second/time.Duration(rate) > p.producer.patience/2
 }
 
 // compareWithFetch demands that a stream moves about as many bytes as Fetch does in its place.
