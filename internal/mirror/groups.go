@@ -252,7 +252,7 @@ func (c *groupCopy) run(done func(error)) {
 			switch {
 			case offsets == nil && len(groups) > 0:
 				s.CreateOffsetsTopic()
-				done(fmt.Errorf("%s does not exist yet; it needs offsets.topic.replication.factor brokers", offsetsTopic))
+				done(fmt.Errorf("%s is being created; if this lasts, start offsets.topic.replication.factor brokers", offsetsTopic))
 			case offsets == nil:
 				done(listErr)
 			default:

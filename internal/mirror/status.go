@@ -131,8 +131,8 @@ func (m *mirror) status(topics []string) api.Status {
 	}
 	if m.s.isLead() {
 		if unlimited := m.unlimitedTopics(); len(unlimited) > 0 {
-			status.Problems = append(status.Problems, fmt.Sprintf("topics that keep an unlimited retention since their failover: %d; "+
-				"run ottla mirror apply-retention", len(unlimited)))
+			status.Problems = append(status.Problems, fmt.Sprintf("topics that keep an unlimited retention since their promotion or failover: %d; "+
+				"run ottla mirror apply-retention --mirror %s", len(unlimited), m.name))
 		}
 	}
 	if age := m.offsetsAge(); age >= grace && m.isRunning() && m.problems["groups"] == nil {

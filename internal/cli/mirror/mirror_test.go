@@ -105,7 +105,7 @@ func manualBlocks(t *testing.T, section string) (blocks []string) {
 	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	for _, m := range regexp.MustCompile("(?s)```(?:sh|properties)\n(.*?)\n *```").FindAllStringSubmatch(text, -1) {
-		blocks = append(blocks, m[1])
+		blocks = append(blocks, strings.ReplaceAll(m[1], " &&\n", "\n")) // a test stops at any failure
 	}
 	return blocks
 }

@@ -98,6 +98,9 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 	about := c.about(api.KindTopics, t.Name, "")
 	keep := "keep it as it is with " + c.command("failover") + " --topic " + t.Name
 	switch {
+	case t.Lost != "" && !t.IsRecreated:
+		about.block(keep+"; the destination may have the only copy", "%s", t.Lost)
+		return
 	case t.Lost != "":
 		about.block(keep+", or "+copyAgain, "%s", t.Lost)
 		return
@@ -238,7 +241,7 @@ func (c *comparison) compareRetention(t *Topic) {
 	case t.isWritable() || c.Purpose == FailingOver:
 		about.warn(apply, "topic %s keeps an unlimited retention; the source's is %s, and would delete %s at once", t.Name, Assignments(t.Retention), cmp.Or(deletes, "nothing"))
 	case deletes != "":
-		about.warn("to keep them, raise the retention at the source with ottla configs --alter --topic "+t.Name,
+		about.warn("to keep them, raise the retention at the source with ottla configs --alter --topic "+t.Name+" --add-config retention.ms=-1,retention.bytes=-1",
 			"topic %s gets %s at its promotion, which then deletes %s", t.Name, Assignments(t.Retention), deletes)
 	}
 }

@@ -108,7 +108,7 @@ var ticketWindow = refresh.Window{Factor: 0.33, Jitter: 0.05}
 func gssapiClient(o Options, options map[string]string) (Client, error) {
 	l := &kerberosLogin{options: options, service: cmp.Or(options["serviceName"], o.Settings.String("sasl.kerberos.service.name"))}
 	if l.service == "" {
-		return nil, errors.New("sasl.kerberos.service.name is not set")
+		return nil, errors.New("sasl.kerberos.service.name is not set; if the login is not Kerberos, set sasl.mechanism")
 	}
 	if _, _, err := l.load(); err != nil {
 		return nil, err
