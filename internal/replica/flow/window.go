@@ -11,6 +11,9 @@ const (
 	// backlog fills a push, although its read ends at a batch boundary.
 	fullPushBytes  = 768 << 10
 	smallPushBytes = 64 << 10
+	// A queue of pushes below tinyPushBytes is not caused by their size. Larger ones follow each other up to alwaysInFlight.
+	// They would otherwise travel in lone bursts, and TCP repairs a loss at the end of one only after a timeout.
+	tinyPushBytes, alwaysInFlight = 8 << 10, 128 << 10
 
 	// initialSize lets a stream start as Fetch does.
 	initialSize = fullPushBytes / 2
@@ -72,12 +75,12 @@ func (w *Window) IsOpen(now time.Duration) bool {
 		return false
 	case w.hasQueue && w.roundTrip.isOutdated(now):
 		return false // the queue may be a longer route, so the stream drains for a ping
-	case w.hasQueue && w.largePushes == 0:
+	case w.hasQueue && w.load.total < int64(len(w.inFlight))*tinyPushBytes:
 		return false // the cost is per push or per write, so records must share them
 	case w.load.total < smallPushBytes && w.roundTrip.value > 0 && w.roundTrip.value < shortRoundTrip:
 		return false
 	}
-	return w.hasRoom(w.load.total, w.size)
+	return w.load.total < alwaysInFlight || w.hasRoom(w.load.total, w.size)
 }
 
 // hasRoom reports whether a push may follow the bytes in flight. A push on top of size keeps the link

@@ -133,6 +133,20 @@ func TestSmallPushesWait(t *testing.T) {
 	}
 }
 
+func TestPushesOfOrdinaryBatchesFollowEachOtherInAQueue(t *testing.T) {
+	batch, now := loadOf(16<<10, Class{}), time.Second
+	w := pinged(NewBudgets(unlimited, unlimited), 1, ms)
+	w.OnSent(batch, false, now)
+	now += 200 * ms // a retransmission
+	w.OnUpdate(protocol.StreamUpdate{Received: 2}, now)
+	for w.IsOpen(now) {
+		w.OnSent(batch, false, now)
+	}
+	if len(w.inFlight) != 8 {
+		t.Errorf("%d pushes are in flight, want 8", len(w.inFlight))
+	}
+}
+
 func TestBudgetsAreSharedAndReturned(t *testing.T) {
 	b, now := NewBudgets(300_000, 200_000), time.Second
 	first, second, other := pinged(b, 1, 80*ms), pinged(b, 1, 80*ms), pinged(b, 2, 80*ms)
