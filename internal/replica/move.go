@@ -155,7 +155,7 @@ func (p *movingReplica) Copy(check *logcopy.Check, limit int) (bytes int, caught
 		charged = p.backlog.Charge(bytes, before, end, max(p.log.EndOffset()-end, 0))
 	}
 	p.mu.RUnlock()
-	p.Throttle().Record(charged)
+	p.Throttle().RecordLocal(charged)
 	if p.target.StartOffset() > start {
 		p.wake() // a DeleteRecords may wait for the future log's start offset
 	}

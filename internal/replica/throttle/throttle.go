@@ -113,8 +113,13 @@ func (t *Throttle) Delay() time.Duration {
 	return min(time.Duration(missing/float64(t.rate)*float64(time.Second))+time.Millisecond, t.window)
 }
 
-// Record takes the tokens for n bytes that have been copied.
-func (t *Throttle) Record(n int) {
+// Record takes the tokens for n bytes that have been copied over the network.
+func (t *Throttle) Record(n int) { t.take(n, true /* mayWaitForTurn */) }
+
+// RecordLocal is Record for a copy between directories. That never waits for a link, so a pause earns it no burst.
+func (t *Throttle) RecordLocal(n int) { t.take(n, false /* mayWaitForTurn */) }
+
+func (t *Throttle) take(n int, mayWaitForTurn bool) {
 	if n == 0 {
 		return
 	}
@@ -127,7 +132,7 @@ func (t *Throttle) Record(n int) {
 	// Replicas in the ISR use up tokens but are never delayed, so they can overdraw the bucket
 	// without limit. Cap the debt, so that their traffic cannot starve the other replicas forever.
 	t.tokens = max(t.tokens-float64(n), -float64(t.rate)*t.maxDebt.Seconds())
-	if t.tokens < float64(t.rate)*t.window.Seconds()/2 {
+	if mayWaitForTurn && t.tokens < float64(t.rate)*t.window.Seconds()/2 {
 		t.drainedAt = t.refilledAt
 	}
 }
