@@ -77,7 +77,7 @@ func (m *Manager) registeredBrokerEpoch(id int32) int64 {
 }
 
 // maybeShrink proposes an ISR without the followers that have not caught up for
-// replica.lag.time.max.ms, and adds them to removals.
+// replica.lag.time.max.ms, and without a straggler (straggler.go). It notes them in check.
 func (p *Partition) maybeShrink(now time.Duration, check *isrCheck) {
 	if p.proposeShrink(now, check) {
 		// The high watermark also waits for caught-up followers outside the ISR. One of those may

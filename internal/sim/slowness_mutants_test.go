@@ -12,7 +12,7 @@ func init() {
 		{"a busy partition waits for each copy", "replica/stream_extras.go", "= f.push.load.IsMostlyCopied()", "= !ON && f.push.load.IsMostlyCopied()"},
 	}
 	mutantsByTest["TestAFollowerThatMakesWritesFail.*"] = []mutant{
-		{"an overloaded lane keeps its least window", "replica/pacing/lane.go", "if now >= l.overloadedUntil {", "if ON || now >= l.overloadedUntil {"},
+		{"an overloaded lane keeps its minimum window", "replica/pacing/lane.go", "if now >= l.overloadedUntil {", "if ON || now >= l.overloadedUntil {"},
 		{"the high watermark waits for a straggler", "replica/high_watermark.go", "now() >= f.mayJoinAt &&", "(ON || now() >= f.mayJoinAt) &&"},
 		{"one of two slow followers is a straggler", "replica/straggler.go", "s.isOutrun && !s.hasCompany", "ON && s.hasCompany || s.isOutrun && !s.hasCompany"},
 	}
