@@ -140,6 +140,7 @@ func (p *Partition) lowWatermark() int64 {
 			low = f.logStart
 		}
 	}
+	p.deletedBelow = max(p.deletedBelow, low)
 	return low
 }
 

@@ -53,6 +53,9 @@ func (p *Partition) maybeExpand(id int32) {
 	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.isISREligible(f) {
 		return
 	}
+	if 0 <= f.logStart && f.logStart < min(p.deletedBelow, p.log.StartOffset()) {
+		return // it was away during a deletion, which its election would undo; the next response tells it
+	}
 	if p.m.env.Monotonic() < f.mayJoinAt || p.joinRemovesLeader(id) && !p.drainForReassignment(f) {
 		return
 	}

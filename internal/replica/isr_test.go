@@ -265,3 +265,38 @@ func TestLateAlterPartitionResponses(t *testing.T) {
 		t.Errorf("after a late answer: %+v, expected %+v", got, want)
 	}
 }
+
+// A follower that joined with its old log start offset would bring deleted records back as the next leader.
+func TestFollowerMustKnowOfAcknowledgedDeletionsToJoin(t *testing.T) {
+	for name, meanwhile := range map[string]func(*world){
+		"the same leader epoch": func(*world) {},
+		"a new leader epoch":    func(w *world) { w.replay(change(1, 2), change(1, 1)) },
+	} {
+		w, asks := newISRWorld(t)
+		p := createWithISR(w, 1, 2)
+		fetch := func(replica int32, logStart int64) {
+			at := part("t", 5)
+			at.LogStart = logStart
+			w.fetch(replica, 0, 0, at)
+		}
+		acknowledged := 0
+		deleteBelow := func(offset int64) {
+			w.DeleteRecords([]Deletion{{Partition: p, Offset: offset}}, time.Hour, func([]Deletion) { acknowledged++ })
+			fetch(2, offset)
+		}
+		w.replay(broker3(func(r *metadata.RegisterBrokerRecord) { r.Fenced = true }))
+		w.produce("t", AcksLeader, 0, 5)
+		fetch(2, 0)
+		if deleteBelow(2); acknowledged != 1 {
+			t.Fatalf("%s: the deletion waits for a fenced broker", name)
+		}
+		meanwhile(w)
+		w.replay(brokerRecord(3))
+		if fetch(3, 0); len(asks.requests) > 0 {
+			t.Fatalf("%s: a follower with deleted records was to join", name)
+		}
+		deleteBelow(4) // waits for the follower, and so does not keep it out
+		fetch(3, 2)
+		asks.last(1)
+	}
+}

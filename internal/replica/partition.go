@@ -56,13 +56,16 @@ type Partition struct {
 	deleted          bool  // the replica was deleted, or the Manager was closed
 	epochStartOffset int64 // the log end offset when this broker became leader in the current epoch
 
-	// followersMu guards followers, pendingISR and overload, and orders the updates of the high watermark.
+	// followersMu guards the fields below it, and orders the updates of the high watermark.
 	// While this broker leads, the high watermark never decreases, and it is at most the log end
 	// offset of every replica in the ISR.
 	followersMu sync.Mutex
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
 	overload    *overload      // nil unless the pacer has refused a write
+	// deletedBelow is the highest low watermark that a client may have been told. It does not follow the
+	// log start offset, which a follower might never reach while records are deleted all the time.
+	deletedBelow int64
 
 	gate ackgate.Gate
 
@@ -258,6 +261,9 @@ func (p *Partition) resetFollowers(newEpoch, newPartitionEpoch bool) {
 	defer p.followersMu.Unlock()
 	if newPartitionEpoch {
 		p.pendingISR = nil
+	}
+	if newEpoch {
+		p.deletedBelow = p.log.StartOffset()
 	}
 	now := p.m.env.Monotonic()
 	old := p.followers // empty unless this broker was already the leader
