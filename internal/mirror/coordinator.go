@@ -96,16 +96,21 @@ func (c *groupCopy) readLocal(group string, stable bool, isWanted func(topic str
 			done(all, err)
 			return
 		}
-		req := &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
-		for _, name := range slices.SortedFunc(maps.Keys(all), source.Partition.Compare) {
-			if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
-				req.Topics = append(req.Topics, protocol.OffsetFetchRequestTopic{Name: name.Topic})
-			}
-			t := &req.Topics[len(req.Topics)-1]
-			t.PartitionIndexes = append(t.PartitionIndexes, name.Index)
-		}
-		c.fetchOffsets(req, isWanted, done)
+		c.fetchOffsets(requestNaming(group, stable, all), isWanted, done)
 	})
+}
+
+// requestNaming returns an OffsetFetch request for the partitions of commits.
+func requestNaming(group string, stable bool, commits map[source.Partition]source.Commit) *protocol.OffsetFetchRequest {
+	req := &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
+	for _, name := range source.SortedPartitions(commits) {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
+			req.Topics = append(req.Topics, protocol.OffsetFetchRequestTopic{Name: name.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.PartitionIndexes = append(t.PartitionIndexes, name.Index)
+	}
+	return req
 }
 
 func (c *groupCopy) fetchOffsets(req *protocol.OffsetFetchRequest, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
@@ -136,7 +141,7 @@ func (c *groupCopy) send(group string, isShare bool, commits map[source.Partitio
 		done(nil)
 		return
 	}
-	write, names := c.commitOffsets, slices.SortedFunc(maps.Keys(commits), source.Partition.Compare)
+	write, names := c.commitOffsets, source.SortedPartitions(commits)
 	if isShare {
 		write = c.alterStartOffsets
 	}

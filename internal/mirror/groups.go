@@ -24,6 +24,8 @@ const (
 	rewriteInterval = time.Hour
 	// groupsAtOnce bounds the requests in flight to the local coordinator.
 	groupsAtOnce = 256
+	// groupsPerPass is how many groups a round reads from the source before it commits their offsets.
+	groupsPerPass = 2000
 )
 
 // roundKind says what a round does with the groups.
@@ -58,7 +60,8 @@ type groupCopy struct {
 // groupPair is a group in both clusters.
 type groupPair struct {
 	source.Group
-	isListed, isActive bool // at the source
+	listings           []source.Group // at the source; two while the group changes its coordinator
+	isListed, isActive bool           // at the source
 	theirs, ours       map[source.Partition]source.Commit
 	// unreadable is why the offsets of a side are unknown, and uncopied why a commit has failed.
 	unreadable, uncopied error
@@ -264,14 +267,16 @@ func (c *groupCopy) run(done func(error)) {
 	})
 }
 
-// copy reads both sides of the groups, and commits what differs. isComplete says whether every broker has listed its groups.
+// copy copies the listed groups, and those that are missing from the list. isComplete says whether every broker has listed its groups.
 func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isComplete bool, done func(error)) {
+	c.leaders = map[source.Partition]*api.Partition{}
 	for i, g := range listed {
 		if i == 0 || g.ID != listed[i-1].ID {
 			c.groups = append(c.groups, &groupPair{Group: g, isListed: true})
 		}
+		last := c.groups[len(c.groups)-1]
+		last.listings = append(last.listings, g)
 	}
-	asked := listed
 	inTurn([]func(func(error)){
 		c.listLocal,
 		func(next func(error)) {
@@ -280,16 +285,11 @@ func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isCom
 				return
 			}
 			c.findUnlisted(func(unlisted []*groupPair) {
-				for _, g := range unlisted {
-					asked, c.groups = append(asked, g.Group), append(c.groups, g)
-				}
+				c.groups = append(c.groups, unlisted...)
 				next(nil)
 			})
 		},
-		func(next func(error)) { c.readSource(metadata, asked, next) },
-		c.listLocal, // reading the source may have taken seconds
-		c.readAll,
-		c.commitAll,
+		func(next func(error)) { c.copyInPasses(metadata, nil, c.groups, next) },
 		func(next func(error)) {
 			if c.kind == periodicRound {
 				next(c.failures())
@@ -297,6 +297,37 @@ func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isCom
 				c.report(metadata, listed, next)
 			}
 		},
+	}, done)
+}
+
+// copyInPasses stores the groups that have been read from the source, while it reads the next ones.
+func (c *groupCopy) copyInPasses(metadata *source.Metadata, read, unread []*groupPair, done func(error)) {
+	n := min(len(unread), groupsPerPass)
+	source.Each(2, 2, func(i int, next func(error)) {
+		if i == 0 {
+			c.readSource(metadata, unread[:n], next)
+		} else {
+			c.store(read, next)
+		}
+	}, func(err error) {
+		if err != nil || n == 0 {
+			done(err)
+		} else {
+			c.copyInPasses(metadata, unread[:n], unread[n:], done)
+		}
+	})
+}
+
+// store reads the local offsets of some groups, and commits what differs from the source's.
+func (c *groupCopy) store(groups []*groupPair, done func(error)) {
+	if len(groups) == 0 {
+		done(nil)
+		return
+	}
+	inTurn([]func(func(error)){
+		c.listLocal, // reading the source may have taken seconds
+		func(next func(error)) { c.readAll(groups, next) },
+		func(next func(error)) { c.commitAll(groups, next) },
 	}, done)
 }
 
@@ -331,9 +362,15 @@ func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
 	})
 }
 
-func (c *groupCopy) readSource(metadata *source.Metadata, asked []source.Group, done func(error)) {
+func (c *groupCopy) readSource(metadata *source.Metadata, groups []*groupPair, done func(error)) {
+	var asked []source.Group
+	for _, g := range groups {
+		if asked = append(asked, g.listings...); !g.isListed {
+			asked = append(asked, g.Group)
+		}
+	}
 	c.link.Commits(metadata, asked, c.kind != periodicRound, c.isWanted, func(all map[string]source.Commits) {
-		for _, g := range c.groups {
+		for _, g := range groups {
 			theirs := all[g.ID]
 			if !c.m.hasSourceCoordinators && (errors.Is(theirs.Err, kerr.NotCoordinator) || errors.Is(theirs.Err, kerr.CoordinatorNotAvailable)) {
 				theirs.Err = nil
@@ -347,9 +384,9 @@ func (c *groupCopy) readSource(metadata *source.Metadata, asked []source.Group, 
 }
 
 // readAll reads the local offsets of the groups, and notes which of them are as good as copies.
-func (c *groupCopy) readAll(done func(error)) {
-	source.Each(len(c.groups), groupsAtOnce, func(i int, next func(error)) {
-		g := c.groups[i]
+func (c *groupCopy) readAll(groups []*groupPair, done func(error)) {
+	source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) {
+		g := groups[i]
 		if len(g.theirs) == 0 && c.kind == periodicRound {
 			next(nil)
 			return
@@ -383,9 +420,12 @@ func (c *groupCopy) readOurs(g *groupPair, done func(error)) {
 		g.ours, g.unreadable = ours, cmp.Or(g.unreadable, err)
 		done(nil)
 	}
-	if g.IsShare {
+	switch {
+	case g.IsShare:
 		c.readLocalShare(g.ID, c.isWanted, store)
-	} else {
+	case c.kind == periodicRound && len(g.theirs) > 0: // only a report needs the offsets that the source lacks
+		c.fetchOffsets(requestNaming(g.ID, false /* stable */, g.theirs), c.isWanted, store)
+	default:
 		c.readLocal(g.ID, false /* stable */, c.isWanted, store)
 	}
 }
@@ -398,13 +438,13 @@ func (c *groupCopy) needsCopy(g *groupPair, p source.Partition, commit source.Co
 }
 
 // commitAll asks the leaders for their high watermarks, and commits the offsets that differ.
-func (c *groupCopy) commitAll(done func(error)) {
+func (c *groupCopy) commitAll(groups []*groupPair, done func(error)) {
 	var pending []*groupPair
 	topics := map[string]bool{}
-	for _, g := range c.groups {
+	for _, g := range groups {
 		differs := false
 		for p, commit := range g.theirs {
-			if g.unreadable == nil && !c.hasMembers(g.ID) && c.needsCopy(g, p, commit) {
+			if (!differs || !topics[p.Topic]) && g.unreadable == nil && !c.hasMembers(g.ID) && c.needsCopy(g, p, commit) {
 				differs, topics[p.Topic] = true, true
 			}
 		}
@@ -417,16 +457,16 @@ func (c *groupCopy) commitAll(done func(error)) {
 		return
 	}
 	c.m.s.gather(c.m.name, slices.Sorted(maps.Keys(topics)), func(status clusterStatus) {
-		c.leaders = status.partitions
-		source.Each(len(pending), groupsAtOnce, func(i int, next func(error)) { c.commit(pending[i], next) }, done)
+		maps.Copy(c.leaders, status.partitions)
+		source.Each(len(pending), groupsAtOnce, func(i int, next func(error)) { c.commit(pending[i], status.partitions, next) }, done)
 	})
 }
 
-func (c *groupCopy) commit(g *groupPair, done func(error)) {
+func (c *groupCopy) commit(g *groupPair, leaders map[source.Partition]*api.Partition, done func(error)) {
 	commits := map[source.Partition]source.Commit{}
 	for name, commit := range g.theirs {
 		// The offsets of a partition that is not known to match the source may be those of other records.
-		if leader := c.leaders[name]; leader != nil && leader.State == api.Copying {
+		if leader := leaders[name]; leader != nil && leader.State == api.Copying {
 			if commit.Offset = min(commit.Offset, leader.HighWatermark); c.needsCopy(g, name, commit) {
 				commits[name] = commit
 			}

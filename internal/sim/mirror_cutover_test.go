@@ -384,7 +384,7 @@ func TestMirrorCanBeAlteredBesideAnUnrelatedTopic(t *testing.T) {
 
 func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	const groups = 1200 // more than two requests take
+	const groups = 4200 // more than two passes take
 	for i := range groups {
 		r.commit(r.src, fmt.Sprint("g", i), "t", 2, 0)
 	}

@@ -125,6 +125,13 @@ type Commit struct {
 	Unfinished int64
 }
 
+// SortedPartitions returns the keys of commits in order.
+func SortedPartitions(commits map[Partition]Commit) []Partition {
+	names := slices.AppendSeq(make([]Partition, 0, len(commits)), maps.Keys(commits))
+	slices.SortFunc(names, Partition.Compare)
+	return names
+}
+
 // Commits are the offsets of a group, or the reason why they are unknown.
 type Commits struct {
 	Offsets map[Partition]Commit
@@ -265,6 +272,9 @@ func ReadCommits(resp *protocol.OffsetFetchResponse, isWanted func(topic string)
 	for _, t := range resp.Topics {
 		if !isWanted(t.Name) {
 			continue
+		}
+		if len(commits) == 0 {
+			commits = make(map[Partition]Commit, len(t.Partitions))
 		}
 		for _, p := range t.Partitions {
 			if p.ErrorCode != kerr.None {

@@ -1,9 +1,6 @@
 package source
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -50,7 +47,7 @@ func (r *commitReader) dropStale(m *Metadata, groups []Group, done func()) {
 }
 
 func namesOf(offsets map[Partition]Commit) (topics []protocol.OffsetFetchRequestTopics) {
-	for _, p := range slices.SortedFunc(maps.Keys(offsets), Partition.Compare) {
+	for _, p := range SortedPartitions(offsets) {
 		if len(topics) == 0 || topics[len(topics)-1].Name != p.Topic {
 			topics = append(topics, protocol.OffsetFetchRequestTopics{Name: p.Topic})
 		}
