@@ -188,6 +188,21 @@ func TestBackupNamesDamagedObjects(t *testing.T) {
 	}
 }
 
+func TestBackupPassesOverForeignObjects(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	objects := r.Bucket().Objects
+	for _, prefix := range []string{archive.CheckpointPrefix, archive.HorizonPrefix, archive.SparePrefix, archive.DataPrefix, archive.HoldPrefix} {
+		objects[prefix], objects[prefix+".DS_Store"] = nil, []byte("foreign")
+	}
+	r.produce(r.src, "t", "d=1")
+	r.must(r.finish(r.launchExpiry(r.backUp())))
+	r.expectRestored(r.restoring(0, "", "t"), "0:a=1 1:b=1 2:c=1 3:d=1")
+	r.expect(objects[archive.DataPrefix+".DS_Store"] != nil, "the expiry has deleted a foreign object")
+
+	maps.DeleteFunc(objects, func(key string, _ []byte) bool { return !strings.HasSuffix(key, ".DS_Store") })
+	r.refused(r.finish(r.launchBackup(true /* once */)), "a prefix of its own")
+}
+
 func TestBackupRestoreRemembersAcceptedDamage(t *testing.T) {
 	r, _ := newBackedUpTopic(t)
 	key := r.objects(archive.DataPrefix)[0]

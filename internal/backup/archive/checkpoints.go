@@ -13,16 +13,28 @@ import (
 var ErrEmpty = errors.New("the store has no backup; check its URL")
 
 // Highest returns the highest number among the checkpoints or the horizons, or 0 if there is none.
+// It passes over foreign objects, such as those of a file manager, unless there is no checkpoint among them.
 func (a *Archive) Highest(prefix string) (int64, error) {
 	objects, err := a.Page(prefix, "", 1)
 	if len(objects) == 0 {
 		return 0, err
 	}
-	number, ok := KeyNumber(prefix, objects[0].Key)
-	if !ok {
-		return 0, fmt.Errorf("the store has the object %.100q, which is no part of a backup; give the backup a prefix of its own", objects[0].Key)
+	number, found := KeyNumber(prefix, objects[0].Key)
+	if !found {
+		err = a.List(prefix, objects[0].Key, func(page []env.ObjectInfo) bool {
+			for i := 0; i < len(page) && !found; i++ {
+				number, found = KeyNumber(prefix, page[i].Key)
+			}
+			return !found
+		})
 	}
-	return number, nil
+	switch {
+	case found:
+		return number, nil
+	case err == nil && prefix == CheckpointPrefix:
+		err = fmt.Errorf("the store has the object %.100q, which is no part of a backup; give the backup a prefix of its own", objects[0].Key)
+	}
+	return 0, err
 }
 
 // Range is the numbers of the checkpoints that have not expired.

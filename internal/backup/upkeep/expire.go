@@ -50,7 +50,7 @@ func Expire(a *archive.Archive, cutoffMs int64, dryRun bool) (Expiry, error) {
 	}
 	if e.Oldest.Number > numbers.First && !dryRun {
 		if err := a.Mark(archive.NumberedKey(archive.HorizonPrefix, e.Oldest.Number)); err != nil {
-			return e.Expiry, fmt.Errorf("cannot store the new horizon: %w", err)
+			return e.Expiry, fmt.Errorf("cannot store the new horizon, so nothing has expired; if the store is full, make room for that small object: %w", err)
 		}
 	}
 	// Data objects go before their checkpoint, so that an interrupted run leaves none that the next cannot judge.

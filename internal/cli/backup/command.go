@@ -118,11 +118,12 @@ func (s *session) cluster() (c cluster, err error) {
 	if err != nil {
 		return c, err
 	}
-	for _, key := range slices.Sorted(maps.Keys(properties)) {
+	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(properties)), func(key string) bool {
 		layer, _, _ := strings.Cut(key, ".")
-		if !slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) && key != "client.id" && admin.IsSettingName(key) {
-			fmt.Fprintf(s.Err, "Warning: %s in --command-config has no effect; a backup uses only TLS, SASL and client.id.\n", key)
-		}
+		return slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) || key == "client.id" || !admin.IsSettingName(key)
+	})
+	if len(unused) > 0 {
+		fmt.Fprintf(s.Err, "Warning: a backup uses only TLS, SASL and client.id of --command-config, so these have no effect: %s.\n", strings.Join(unused, ", "))
 	}
 	client, err := security.OpenClient(properties, nil, s.env.Logger())
 	if err != nil {
