@@ -199,7 +199,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		func(next func(error)) {
 			l.Metadata(nil, func(m *source.Metadata, err error) {
 				if metadata = m; err != nil {
-					err = fmt.Errorf("broker %d cannot use the source; check --source and --source-config: %w", s.Config.NodeID, err)
+					err = fmt.Errorf("broker %d cannot use the source; check --source and --source-config: %w", s.Config.NodeID, l.explainClose(err))
 				}
 				next(err)
 			})

@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -24,6 +25,18 @@ type link struct {
 func (l *link) close() {
 	l.Close()
 	l.security.Close()
+}
+
+// explainClose adds the likely cause to the error of a connection that the source has closed, which is all that a
+// listener does when it gets another protocol than its own.
+func (l *link) explainClose(err error) error {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, rpc.ErrDisconnected) {
+		return err
+	}
+	if l.security.ClientTLS("") != nil {
+		return fmt.Errorf("%w; security.protocol must be that of the listener, which may have no TLS, or need SASL", err)
+	}
+	return fmt.Errorf("%w; if the listener needs SASL or TLS, set security.protocol", err)
 }
 
 // openLink resolves the client settings and loads the files that they name, in a background job.

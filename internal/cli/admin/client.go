@@ -261,6 +261,8 @@ func (a *Client) askSeeds(ctx context.Context, call string, req kmsg.Request) (k
 				return nil, errNoResponse{call, a.Seeds[i], a.Timeout}
 			case ctx.Err() != nil:
 				return nil, errTimedOut{call}
+			case errors.Is(err, kerr.IllegalSaslState):
+				return nil, fmt.Errorf("%w The listener at %s takes no SASL login; check security.protocol in the client's properties", err, a.Seeds[i])
 			case Rejected(err):
 				return nil, err
 			case errors.Is(err, kerr.UnsupportedVersion) || unsupported(err):

@@ -34,7 +34,8 @@ Alter on the cluster, and list and describe need Describe.`,
 		newSimple(s, "pause", "Stop copying; the topics stay read-only", protocol.MirrorPause, "Paused"),
 		newSimple(s, "resume", "Continue copying, also after an interrupted promotion, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
 		newVerify(s), newPlan(s), newPromote(s), newFailover(s), newApplyRetention(s),
-		newSimple(s, "delete", "Remove a mirror whose topics are all promoted or deleted", protocol.MirrorDelete, "Deleted"),
+		newSubcommand(s, "delete --mirror NAME", "Remove a mirror whose topics are all promoted or deleted",
+			func(ctx context.Context, r *run) error { return r.delete(ctx) }),
 	)
 	return cmd
 }

@@ -53,3 +53,18 @@ func (r *run) applyRetention(ctx context.Context) (err error) {
 	}
 	return err
 }
+
+// delete removes the mirror, and prints the retentions that only the mirror knew.
+func (r *run) delete(ctx context.Context) error {
+	// A broker before 0.6.0 refuses this request, and has left no retention unlimited.
+	unlimited, _ := ask[[]api.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, api.Retention{Mirror: r.mirror, DryRun: true})
+	if _, err := ask[api.Empty](ctx, r.client, protocol.MirrorDelete, api.Name{Mirror: r.mirror}); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "Deleted mirror %s.\n", r.mirror)
+	for _, t := range unlimited {
+		fmt.Fprintf(r.Err, "Warning: topic %s keeps an unlimited retention. Its source had %s; set that with ottla configs.\n",
+			t.Topic, command.Printable(cutover.Assignments(t.Settings)))
+	}
+	return nil
+}

@@ -167,6 +167,9 @@ func ReadOnly(text string, id uuid.UUID) (mirror string, isReadOnly bool) {
 // Pattern compiles an expression that must match a whole name. The empty one matches no name.
 func Pattern(expression string) (*regexp.Regexp, error) {
 	if _, err := regexp.Compile(expression); err != nil {
+		if strings.HasPrefix(expression, "*") {
+			err = fmt.Errorf("%w; it is a regular expression, so write '.%s'", err, expression)
+		}
 		return nil, err
 	}
 	return regexp.Compile("^(?s:" + expression + ")$") // a group id may have a line break
