@@ -25,7 +25,7 @@ func newMistakes(e env.Env) mistakes {
 			rpc.Mistake{Err: kerr.InvalidRequiredAcks, Remedy: "set acks to all, 1 or 0"},
 			rpc.Mistake{Err: kerr.InvalidTopicException, Remedy: "write to a topic that is not internal"},
 			rpc.Mistake{Err: kerr.PolicyViolation, Remedy: "write to the mirror's source, or promote the topic"},
-			rpc.Mistake{Err: kerr.InvalidProducerEpoch, Remedy: "check for a transaction that timed out, or two producers with one transactional.id"},
+			rpc.Mistake{Err: kerr.InvalidProducerEpoch, Remedy: "check for records or a transaction that timed out, or two producers with one transactional.id"},
 			rpc.Mistake{Err: kerr.InvalidTxnState, Remedy: "check that the producer writes only inside an open transaction"},
 			rpc.Mistake{Err: kerr.OutOfOrderSequenceNumber, Transient: true, Remedy: "if it lasts, look for an unclean election, or restart the producer"},
 			rpc.Mistake{Err: kerr.NotEnoughReplicas, Transient: true, Remedy: "if it lasts, run ottla explain partition"},

@@ -31,6 +31,11 @@ func TestRareStates(t *testing.T) {
 			[]string{"is offline", "broker 1 did, but it restarted after an unclean shutdown", "broker 1 is fenced since", "it has registered but was never unfenced",
 				"broker 2 is running, but may lack committed records", "an unclean election of orders-0"},
 		},
+		"a change of min.insync.replicas has cleared the ELR": {
+			[]metadata.Record{broker(1, false), broker(2, true), partition(func(r *metadata.PartitionRecord) { r.Isr, r.Leader, r.EligibleLeaderReplicas = nil, -1, []int32{1} }),
+				&metadata.ClearElrRecord{}},
+			[]string{"(offset 4), when a change of min.insync.replicas cleared", "while its last leader is the only running replica"},
+		},
 		"offline after an unclean election": {
 			[]metadata.Record{broker(1, true), broker(2, true), partition(func(r *metadata.PartitionRecord) { r.Leader, r.LeaderRecoveryState = -1, 1 })},
 			[]string{"its last leader was elected uncleanly, and may lack committed records"},

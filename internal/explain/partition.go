@@ -26,7 +26,7 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 	if p.Leader < 0 {
 		x.State = fmt.Sprintf("%s is offline: it has no leader. Replicas: %s, in sync: %s.", name, ids(p.Replicas), ids(p.ISR))
 	}
-	missing := l.missing(x, p)
+	missing := l.missing(x, topic, p)
 	l.leaderless(x, topic, index, p)
 	l.minISR(x, topic, p)
 	l.reassignment(x, topic, p)
@@ -73,7 +73,7 @@ func (l *Ledger) absent(x *Explanation, topic string, t *image.Topic, name strin
 }
 
 // missing says why replicas are not in the ISR, and returns them. Those that are being added are told of elsewhere.
-func (l *Ledger) missing(x *Explanation, p *image.Partition) (missing []int32) {
+func (l *Ledger) missing(x *Explanation, topic string, p *image.Partition) (missing []int32) {
 	for _, id := range p.Replicas {
 		// Without ELR, the last member stays in the ISR even when it is fenced.
 		if slices.Contains(p.ISR, id) && p.Leader >= 0 || slices.Contains(p.AddingReplicas, id) {
@@ -88,6 +88,7 @@ func (l *Ledger) missing(x *Explanation, p *image.Partition) (missing []int32) {
 		case c.reason != "":
 			x.add(fmt.Sprintf("broker %d %s%s: %s", id, c.state, sinceText(c.since), c.reason), c.cure)
 		case p.Leader < 0 && slices.Contains(slices.Concat(p.ISR, p.ELR), id): // see candidateCures
+		case p.Leader < 0 && l.forgottenCandidates(topic, p) != nil: // see leaderless
 		case p.Leader < 0:
 			x.add(fmt.Sprintf("broker %d is running, but may lack committed records: it was not in the ISR when the last leader was lost", id), "")
 		default:
@@ -105,6 +106,19 @@ func sinceText(e *Entry) string {
 	return fmt.Sprintf(" since %s (offset %d)", e.Time.Format("15:04:05"), e.Offset)
 }
 
+// forgottenCandidates returns the record that has cleared the ELR of a partition since it lost its leader, or nil.
+func (l *Ledger) forgottenCandidates(topic string, p *image.Partition) *Entry {
+	if len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) > 0 { // only that record leaves all three empty
+		return nil
+	}
+	for i, e := range slices.Backward(l.Entries) {
+		if r, ok := e.Record.(*metadata.ClearElrRecord); ok && (r.TopicName == "" || r.TopicName == topic) {
+			return &l.Entries[i]
+		}
+	}
+	return nil
+}
+
 // leaderless says who could lead.
 func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.Partition) {
 	if len(p.ELR) > 0 {
@@ -118,6 +132,11 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 		return
 	}
 	reason := "no replica is known to hold every committed record"
+	if e := l.forgottenCandidates(topic, p); e != nil {
+		x.add(reason+sinceText(e)+", when a change of min.insync.replicas cleared the eligible leader replicas",
+			fmt.Sprintf("run an unclean election of %s-%d while its last leader is the only running replica; another replica may lack records", topic, index))
+		return
+	}
 	if len(p.LastKnownELR) > 0 {
 		reason += fmt.Sprintf(": broker %s did, but it restarted after an unclean shutdown and may have lost the end of its log", ids(p.LastKnownELR))
 	}

@@ -56,6 +56,13 @@ func TestHazardsShowAfterAStart(t *testing.T) {
 	v.await("/", "Healthy")
 }
 
+func TestProblemsNameAFencedBroker(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 2, Controllers: 1})
+	openConsole(t, c, "127.0.0.1:0").lab("stop", 2)
+	awaitExplained(t, c, []string{"problems"}, "Node 2 gave no report: it is fenced", "No conditions on nodes: 1,101.")
+}
+
 func tool(t *testing.T, c *cluster.Cluster, args ...string) string {
 	t.Helper()
 	var out strings.Builder

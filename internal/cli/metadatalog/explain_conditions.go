@@ -25,6 +25,7 @@ import (
 var (
 	errNoConditions = errors.New("it runs Apache Kafka or an older Ottla, which report no conditions")
 	errDenied       = errors.New("access is denied; the conditions need Describe on the cluster")
+	errFenced       = errors.New("it is fenced; ottla explain broker says why")
 )
 
 // nodeReport is a node's conditions, or why it gave none.
@@ -138,6 +139,10 @@ func (from source) conditionReports(ctx context.Context, s *command.Streams) ([]
 	reports := make([]nodeReport, len(addresses))
 	var all sync.WaitGroup
 	for i, node := range slices.Sorted(maps.Keys(addresses)) {
+		if addresses[node] == "" {
+			reports[i] = nodeReport{node: node, err: errFenced}
+			continue
+		}
 		all.Go(func() {
 			report, err := askConditions(ctx, s, addresses[node], from.props)
 			reports[i] = nodeReport{node, report, err}
@@ -147,7 +152,7 @@ func (from source) conditionReports(ctx context.Context, s *command.Streams) ([]
 	return reports, nil
 }
 
-// nodeAddresses finds the brokers even if the quorum has no leader.
+// nodeAddresses finds the brokers even if the quorum has no leader. A fenced one has no address.
 func (from source) nodeAddresses(ctx context.Context, s *command.Streams) (map[int32]string, error) {
 	addresses := map[int32]string{}
 	quorumCtx := ctx
@@ -157,12 +162,14 @@ func (from source) nodeAddresses(ctx context.Context, s *command.Streams) (map[i
 			return nil, err
 		}
 		defer client.Close()
-		cluster, err := client.DescribeCluster(ctx, false)
+		cluster, err := client.DescribeCluster(ctx, true /* fenced */)
 		if err != nil {
 			return nil, err
 		}
 		for _, b := range cluster.Brokers {
-			addresses[b.NodeID] = admin.AddressOf(b)
+			if addresses[b.NodeID] = ""; !b.IsFenced {
+				addresses[b.NodeID] = admin.AddressOf(b)
+			}
 		}
 		var cancel context.CancelFunc
 		quorumCtx, cancel = context.WithTimeout(ctx, probePatience)
