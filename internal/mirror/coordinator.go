@@ -157,7 +157,7 @@ func (c *groupCopy) send(group string, isShare bool, commits map[source.Partitio
 			if err != nil { // the commit may or may not be stored
 				commit.Offset = cutover.CopyUnknown
 			}
-			c.noteCopy(group, name, commit.Offset)
+			c.noteCopy(group, isShare, name, commit.Offset)
 		}
 		if err != nil {
 			err = fmt.Errorf("cannot commit the offsets of group %q here: %w", group, err)

@@ -62,6 +62,7 @@ type groupPair struct {
 	source.Group
 	listings           []source.Group // at the source; two while the group changes its coordinator
 	isListed, isActive bool           // at the source
+	wasCopied          bool           // see api.Group
 	theirs, ours       map[source.Partition]source.Commit
 	// unreadable is why the offsets of a side are unknown, and uncopied why a commit has failed.
 	unreadable, uncopied error
@@ -71,23 +72,25 @@ type groupPair struct {
 type copiedOffsets struct {
 	epoch   int32
 	sinceMs int64
+	isShare bool
 	offsets map[copyKey]int64 // or cutover.NeverCopied
 }
 
 // copyKey names a local partition. A topic that is deleted and copied again has another id.
 type copyKey struct {
+	name  string
 	topic uuid.UUID
 	index int32
 }
 
 // noteCopy stores what is known of the last copy of an offset.
-func (c *groupCopy) noteCopy(group string, p source.Partition, offset int64) {
+func (c *groupCopy) noteCopy(group string, isShare bool, p source.Partition, offset int64) {
 	epoch := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
 	if known, exists := c.m.copied[group]; !exists || known.epoch != epoch {
-		c.m.copied[group] = copiedOffsets{epoch: epoch, sinceMs: c.m.s.nowMs(), offsets: map[copyKey]int64{}}
+		c.m.copied[group] = copiedOffsets{epoch: epoch, sinceMs: c.m.s.nowMs(), isShare: isShare, offsets: map[copyKey]int64{}}
 	}
 	if t := c.m.topics[p.Topic]; t != nil {
-		c.m.copied[group].offsets[copyKey{t.ID, p.Index}] = offset
+		c.m.copied[group].offsets[copyKey{t.name, t.ID, p.Index}] = offset
 	}
 }
 
@@ -97,7 +100,7 @@ func (c *groupCopy) lastCopy(group string, t *topic, index int32) int64 {
 	if !exists || known.epoch != c.result.Epochs[c.m.s.Groups.PartitionOf(group)] {
 		return cutover.CopyUnknown
 	}
-	switch offset, isKnown := known.offsets[copyKey{t.ID, index}]; {
+	switch offset, isKnown := known.offsets[copyKey{t.name, t.ID, index}]; {
 	case isKnown:
 		return offset
 	case t.CreatedMs > known.sinceMs:
@@ -331,37 +334,6 @@ func (c *groupCopy) store(groups []*groupPair, done func(error)) {
 	}, done)
 }
 
-// findUnlisted returns the local groups with offsets of the mirror's topics that the source does not list. Such a group
-// may have expired there, or be changing its coordinator, or the mirror's user may have lost Describe on it. A periodic
-// round only looks at those that it has copied.
-func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
-	isListed := map[string]bool{}
-	for _, g := range c.groups {
-		isListed[g.ID] = true
-	}
-	maps.DeleteFunc(c.m.copied, func(id string, _ copiedOffsets) bool {
-		_, exists := c.local[id]
-		return c.remote == nil && (!exists && !isListed[id] || !c.m.groupPattern.MatchString(id))
-	})
-	var unlisted []*groupPair
-	for id, g := range c.local {
-		if _, isCopied := c.m.copied[id]; !isListed[id] && (isCopied || c.kind != periodicRound && c.m.groupPattern.MatchString(id)) {
-			unlisted = append(unlisted, &groupPair{Group: source.Group{ID: id, IsShare: g.ProtocolType == "share"}})
-		}
-	}
-	slices.SortFunc(unlisted, func(a, b *groupPair) int { return cmp.Compare(a.ID, b.ID) })
-	source.Each(len(unlisted), groupsAtOnce, func(i int, next func(error)) { c.readOurs(unlisted[i], next) }, func(error) {
-		done(slices.DeleteFunc(unlisted, func(g *groupPair) bool {
-			for p := range g.ours {
-				if c.kind != periodicRound || c.offset(g, p, -1).Writer != api.ByConsumer {
-					return false
-				}
-			}
-			return g.unreadable == nil
-		}))
-	})
-}
-
 func (c *groupCopy) readSource(metadata *source.Metadata, groups []*groupPair, done func(error)) {
 	var asked []source.Group
 	for _, g := range groups {
@@ -396,9 +368,9 @@ func (c *groupCopy) readAll(groups []*groupPair, done func(error)) {
 				switch ours, exists := g.ours[p]; {
 				case g.unreadable != nil || !c.mayWrite(p.Topic):
 				case !exists:
-					c.noteCopy(g.ID, p, cutover.NeverCopied)
+					c.noteCopy(g.ID, g.IsShare, p, cutover.NeverCopied)
 				case ours.Offset == theirs.Offset:
-					c.noteCopy(g.ID, p, ours.Offset)
+					c.noteCopy(g.ID, g.IsShare, p, ours.Offset)
 				}
 			}
 			if len(g.theirs) > 0 && c.hasMembers(g.ID) {
@@ -415,18 +387,20 @@ func (c *groupCopy) hasMembers(group string) bool {
 }
 
 // readOurs reads a group's local offsets. A failure stays with the group.
-func (c *groupCopy) readOurs(g *groupPair, done func(error)) {
+func (c *groupCopy) readOurs(g *groupPair, done func(error)) { c.readTopics(g, c.isWanted, done) }
+
+func (c *groupCopy) readTopics(g *groupPair, isWanted func(topic string) bool, done func(error)) {
 	store := func(ours map[source.Partition]source.Commit, err error) {
 		g.ours, g.unreadable = ours, cmp.Or(g.unreadable, err)
 		done(nil)
 	}
 	switch {
 	case g.IsShare:
-		c.readLocalShare(g.ID, c.isWanted, store)
+		c.readLocalShare(g.ID, isWanted, store)
 	case c.kind == periodicRound && len(g.theirs) > 0: // only a report needs the offsets that the source lacks
-		c.fetchOffsets(requestNaming(g.ID, false /* stable */, g.theirs), c.isWanted, store)
+		c.fetchOffsets(requestNaming(g.ID, false /* stable */, g.theirs), isWanted, store)
 	default:
-		c.readLocal(g.ID, false /* stable */, c.isWanted, store)
+		c.readLocal(g.ID, false /* stable */, isWanted, store)
 	}
 }
 
@@ -508,7 +482,7 @@ func (c *groupCopy) report(metadata *source.Metadata, listed []source.Group, don
 
 func (c *groupCopy) describe(g *groupPair) api.Group {
 	d := api.Group{
-		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, IsActive: g.isActive, IsInUse: c.hasMembers(g.ID),
+		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, WasCopied: g.wasCopied, IsActive: g.isActive, IsInUse: c.hasMembers(g.ID),
 		Unreadable: errorText(g.unreadable), Uncopied: errorText(g.uncopied), Offsets: []api.GroupOffset{},
 	}
 	names := slices.AppendSeq(slices.Collect(maps.Keys(g.theirs)), maps.Keys(g.ours))

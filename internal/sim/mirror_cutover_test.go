@@ -251,6 +251,49 @@ func TestPromotionAwaitsAGroupThatTheSourceHides(t *testing.T) {
 	r.expectOffset("g", "t", 3)
 }
 
+// The hidden group has no offset for the promoted topic at the destination, so other signs must show that it is the source's.
+func TestPromotionAwaitsAHiddenGroupWhoseCopyWasDeleted(t *testing.T) {
+	restart := func(r *mirrorRun) { r.restart(r.dst, r.dst.broker(1)) }
+	for name, c := range map[string]struct {
+		topics    []string
+		meanwhile func(*mirrorRun)
+	}{
+		"it reads another topic":      {[]string{"t", "t2"}, func(r *mirrorRun) { r.join(r.dst, "g", 6*time.Second); restart(r) }},
+		"it has never had a member":   {onlyT, restart},
+		"its coordinator remembers":   {onlyT, func(r *mirrorRun) { r.join(r.dst, "g", 6*time.Second) }},
+		"it has expired, and is gone": {onlyT, func(r *mirrorRun) { r.RunFor(11 * time.Minute) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newMirroredTopic(t, openAuthorizer)
+			r.hideGroups()
+			r.must(r.src.createTopic("t2", 1, 1))
+			for _, topic := range c.topics {
+				r.commit(r.src, "g", topic, 0, 0)
+			}
+			r.RunFor(20 * time.Second)
+			r.promote(api.Promotion{Topics: onlyT})
+			r.grant(r.src, denyDescribe("g")...)
+			r.deleteTopic(r.dst, "t")
+			r.RunFor(15 * time.Second)
+			c.meanwhile(r)
+			r.staysRefused(api.Promotion{Topics: onlyT}, "grant Describe on it")
+			r.revoke(r.src, denyDescribe("g")...)
+			r.promote(api.Promotion{})
+			r.expectOffset("g", "t", 0)
+		})
+	}
+}
+
+func TestPromotionOnlyWarnsOfALocalGroupThatTheSourceRefuses(t *testing.T) {
+	r := newMirroredTopic(t, openAuthorizer)
+	r.hideGroups()
+	r.grant(r.src, denyDescribe("console")...)
+	r.join(r.dst, "console", 6*time.Second)
+	r.RunFor(15 * time.Second)
+	done := r.promote(api.Promotion{})
+	r.expect(slices.ContainsFunc(done.Findings, func(f api.Finding) bool { return f.Group == "console" && !f.Blocks }), "the findings are %v", done.Findings)
+}
+
 func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
 	for _, accepts := range []bool{false, true} {
 		r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())

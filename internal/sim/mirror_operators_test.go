@@ -25,7 +25,9 @@ func TestMirrorOperatorSeeds(t *testing.T) {
 			}
 			for range 2 + o.Workload.IntN(10) {
 				if topic := o.topics[o.Workload.IntN(len(o.topics))]; !topic.hasMoved {
-					steps[o.Workload.IntN(len(steps))](topic)
+					step := o.Workload.IntN(len(steps))
+					t.Logf("%v: step %d for topic %s", o.Now(), step, topic.name)
+					steps[step](topic)
 				}
 				o.RunFor(o.Workload.Between(0, 7*time.Second))
 			}

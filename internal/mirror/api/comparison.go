@@ -63,6 +63,8 @@ type Group struct {
 	IsShare bool   `json:"share,omitempty"`
 	// IsListed is set if the source lists the group.
 	IsListed bool `json:"listedAtSource"`
+	// WasCopied is set if the source does not list the group, and the mirror has copied it for a topic that is not promoted.
+	WasCopied bool `json:"copiedEarlier,omitempty"`
 	// IsActive is set if the group has members at the source, and IsInUse if it has some at the destination.
 	IsActive bool `json:"membersAtSource,omitempty"`
 	IsInUse  bool `json:"membersAtDestination,omitempty"`

@@ -100,7 +100,7 @@ func (c *comparison) compareGroups() {
 func (c *comparison) compareGroup(g api.Group) {
 	if g.Unreadable != "" {
 		// A group that only has commits of its own may never have existed at the source.
-		matters := g.IsListed
+		matters := g.IsListed || g.WasCopied && c.isCopying()
 		for _, o := range g.Offsets {
 			t := c.topics[o.Topic]
 			matters = matters || t != nil && c.mustMatch(t) && o.Writer != api.ByConsumer
