@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
+
+// fencedPatience is how long each checkpoint waits for a broker that is probably dead.
+const fencedPatience = 500 * time.Millisecond
 
 // confirmation is what the brokers say of the leaders after the readings.
 type confirmation struct {
@@ -37,10 +41,47 @@ func (r *round) confirmLeaders() (failure error) {
 	if len(c.responded) == 0 {
 		return fmt.Errorf("cannot read the cluster's metadata again: %w", failure)
 	}
+	maps.Copy(r.addresses, c.listed)
 	for _, p := range r.working() {
 		p.err = c.checkSilentReplicas(p)
 	}
+	r.askFencedBrokers(&c, names)
 	return nil
+}
+
+// askFencedBrokers looks for a successor among the replicas that count as dead. They may have returned while the
+// brokers that have responded were cut off. Their metadata may also be very old, so only a later leader epoch counts.
+func (r *round) askFencedBrokers(c *confirmation, topics []string) {
+	addresses := map[string]bool{}
+	for _, p := range r.working() {
+		for _, id := range c.possibleSuccessors(p) {
+			if addr, isKnown := r.addresses[id]; isKnown {
+				addresses[addr] = true
+				continue
+			}
+			for _, addr := range r.Bootstrap {
+				addresses[addr] = true
+			}
+		}
+	}
+	for id := range c.responded {
+		delete(addresses, r.metadata.Brokers[id])
+	}
+	if len(addresses) == 0 {
+		return
+	}
+	var responses []*source.Metadata
+	for _, addr := range slices.Sorted(maps.Keys(addresses)) {
+		r.cluster.Peek(addr, topics, func(m *source.Metadata, _ error) { r.task.Post(func() { responses = append(responses, m) }) })
+	}
+	r.task.UntilOrFor(fencedPatience, func() bool { return len(responses) == len(addresses) })
+	for _, m := range responses {
+		for _, p := range r.working() {
+			if m != nil && m.Leader(p.name).Epoch > p.leader.Epoch && topicID(p.name.Topic, m.Topics[p.name.Topic]) == p.topic.ID {
+				p.err = errors.New("its leader has been replaced, and does not know that yet")
+			}
+		}
+	}
 }
 
 // compare fails the partitions that one broker's metadata contradicts, and notes the replicas of the others.
@@ -63,19 +104,28 @@ func (c *confirmation) compare(partitions []*partition, m *source.Metadata) {
 	}
 }
 
-// checkSilentReplicas fails if a successor of the leader may have committed records. Any broker may be as late
-// as a deposed leader, except the successor and its in-sync followers, which are at least min.insync.replicas.
-// Replicas that every broker knows to be fenced count as dead, or a dead broker would stop the backup for good.
-func (c *confirmation) checkSilentReplicas(p *partition) error {
-	var silent int
-	var alive string
+// possibleSuccessors returns the replicas that have not responded, if they are enough to have committed records. Any
+// broker may be as late as a deposed leader, except the successor and its in-sync followers, which are at least
+// min.insync.replicas.
+func (c *confirmation) possibleSuccessors(p *partition) (silent []int32) {
 	for _, id := range c.replicas[p] {
 		if !c.responded[id] && p.r.metadata.Brokers[id] != p.leader.Addr {
-			silent, alive = silent+1, cmp.Or(alive, c.listed[id])
+			silent = append(silent, id)
 		}
 	}
-	if alive == "" || silent < min(p.topic.minISR, len(c.replicas[p])) {
+	if len(silent) < min(p.topic.minISR, len(c.replicas[p])) {
 		return nil
 	}
-	return fmt.Errorf("its replica on broker %s does not respond, and may have become the leader", alive)
+	return silent
+}
+
+// checkSilentReplicas fails if a successor of the leader may have committed records. Replicas that every broker
+// knows to be fenced count as dead, or a dead broker would stop the backup for good.
+func (c *confirmation) checkSilentReplicas(p *partition) error {
+	for _, id := range c.possibleSuccessors(p) {
+		if alive := c.listed[id]; alive != "" {
+			return fmt.Errorf("its replica on broker %s does not respond, and may have become the leader", alive)
+		}
+	}
+	return nil
 }

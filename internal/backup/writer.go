@@ -83,6 +83,8 @@ type writer struct {
 	base             *archive.Checkpoint
 	entriesSinceBase int
 
+	addresses map[int32]string // of the brokers, as last seen
+
 	objects    int // uploaded, for their keys
 	buffers    [][]byte
 	idle       map[string][]*rpc.Client // connections for Fetch, by address
@@ -101,7 +103,7 @@ func Run(t *task.Task, o Options) error {
 	w := &writer{
 		Options: o, task: t, logger: t.Env.Logger(), archive: &archive.Archive{Task: t, Store: o.Store}, name: archive.Owner(t.Env.Rand().Uint64()),
 		idle: map[string][]*rpc.Client{}, olderSince: map[uint64]time.Duration{}, warned: map[string]bool{},
-		startedMs: t.NowMs(), overdue: map[string]bool{},
+		startedMs: t.NowMs(), overdue: map[string]bool{}, addresses: map[int32]string{},
 	}
 	w.cluster = source.New(source.Options{Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap})
 	defer w.close()

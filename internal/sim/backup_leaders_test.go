@@ -70,6 +70,23 @@ func TestBackupDistrustsADeposedLeader(t *testing.T) {
 	}
 }
 
+// The leader is the only broker in its own metadata when it is cut off, and its fenced follower returns and takes over.
+func TestBackupAsksAFencedBrokerForASuccessor(t *testing.T) {
+	r := newReplicatedBackup(t, 2, 1)
+	r.options.Bootstrap = []string{r.leader.addr}
+	r.writer.kill()
+	r.writer = r.launchBackup(false /* once */)
+	r.RunFor(3 * time.Second)
+	r.alterConfig(r.src, 2, "t", "unclean.leader.election.enable", "true")
+	successor := r.followers[0]
+	r.must(r.src.Shutdown(successor))
+	r.RunFor(10 * time.Second)
+	r.Partition([]string{r.leader.name}, []string{r.src.Controllers()[0].name, successor.name})
+	r.src.Restart(successor)
+	r.RunFor(30 * time.Second)
+	r.expect(r.wholeCheckpoints() == 0, "a checkpoint of the deposed leader is whole")
+}
+
 func TestBackupGoesOnWithoutADeadFollower(t *testing.T) {
 	r := newReplicatedBackup(t, 2, 1)
 	r.followers[0].machine.Crash()

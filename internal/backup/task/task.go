@@ -92,6 +92,17 @@ func (t *Task) Until(condition func() bool) {
 	}
 }
 
+// UntilOrFor is Until with a limit on the wait.
+func (t *Task) UntilOrFor(d time.Duration, condition func() bool) {
+	isOver := false
+	timer := t.Queue.After(d, "give up", func() {
+		isOver = true
+		t.advance()
+	})
+	t.Until(func() bool { return isOver || condition() })
+	timer.Stop()
+}
+
 // Sleep waits for a duration.
 func (t *Task) Sleep(d time.Duration) {
 	isOver := false

@@ -172,6 +172,24 @@ func (c *Cluster) MetadataAt(addr string, topics []string, done func(*Metadata, 
 	c.tryMetadata(metadataRequest(topics), []string{addr}, nil, done)
 }
 
+// Peek is MetadataAt for a broker whose metadata may be far behind. Later requests do not rely on its response.
+func (c *Cluster) Peek(addr string, topics []string, done func(*Metadata, error)) {
+	var hasEpochs bool
+	send(c.connectionTo(addr), func(v rpc.Versions) (protocol.Request, error) {
+		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
+		return metadataRequest(topics), checkVersions(v)
+	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
+		var m *Metadata
+		if err == nil {
+			m, err = c.readMetadata(addr, resp, hasEpochs)
+		}
+		if err == nil && m.ClusterID != c.knownID {
+			m, err = nil, ErrReplaced
+		}
+		done(m, err)
+	})
+}
+
 func metadataRequest(topics []string) *protocol.MetadataRequest {
 	req := protocol.NewMetadataRequest()
 	req.AllowAutoTopicCreation, req.Topics = false, nil
