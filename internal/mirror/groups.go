@@ -24,8 +24,8 @@ const (
 	rewriteInterval = time.Hour
 	// groupsAtOnce bounds the requests in flight to the local coordinator.
 	groupsAtOnce = 256
-	// groupsPerPass is how many groups a round reads from the source before it commits their offsets.
-	groupsPerPass = 2000
+	// A round reads and commits groupsPerPass groups at a time. While one pass commits, the others keep the link busy.
+	groupsPerPass, passesAtOnce = 1000, 3
 )
 
 // roundKind says what a round does with the groups.
@@ -292,7 +292,10 @@ func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isCom
 				next(nil)
 			})
 		},
-		func(next func(error)) { c.copyInPasses(metadata, nil, c.groups, next) },
+		func(next func(error)) {
+			passes := slices.Collect(slices.Chunk(c.groups, groupsPerPass))
+			source.Each(len(passes), passesAtOnce, func(i int, passed func(error)) { c.pass(metadata, passes[i], passed) }, next)
+		},
 		func(next func(error)) {
 			if c.kind == periodicRound {
 				next(c.failures())
@@ -303,31 +306,10 @@ func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isCom
 	}, done)
 }
 
-// copyInPasses stores the groups that have been read from the source, while it reads the next ones.
-func (c *groupCopy) copyInPasses(metadata *source.Metadata, read, unread []*groupPair, done func(error)) {
-	n := min(len(unread), groupsPerPass)
-	source.Each(2, 2, func(i int, next func(error)) {
-		if i == 0 {
-			c.readSource(metadata, unread[:n], next)
-		} else {
-			c.store(read, next)
-		}
-	}, func(err error) {
-		if err != nil || n == 0 {
-			done(err)
-		} else {
-			c.copyInPasses(metadata, unread[:n], unread[n:], done)
-		}
-	})
-}
-
-// store reads the local offsets of some groups, and commits what differs from the source's.
-func (c *groupCopy) store(groups []*groupPair, done func(error)) {
-	if len(groups) == 0 {
-		done(nil)
-		return
-	}
+// pass reads both sides of some groups, and commits what differs.
+func (c *groupCopy) pass(metadata *source.Metadata, groups []*groupPair, done func(error)) {
 	inTurn([]func(func(error)){
+		func(next func(error)) { c.readSource(metadata, groups, next) },
 		c.listLocal, // reading the source may have taken seconds
 		func(next func(error)) { c.readAll(groups, next) },
 		func(next func(error)) { c.commitAll(groups, next) },

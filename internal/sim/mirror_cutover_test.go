@@ -427,7 +427,7 @@ func TestMirrorCanBeAlteredBesideAnUnrelatedTopic(t *testing.T) {
 
 func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	const groups = 4200 // more than two passes take
+	const groups = 4200 // more than the passes that run at once
 	for i := range groups {
 		r.commit(r.src, fmt.Sprint("g", i), "t", 2, 0)
 	}
