@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -61,7 +60,7 @@ func (s *session) login() error {
 	}
 	s.authenticating = true
 	return s.loginExchange(req, func(resp protocol.Response) error {
-		if r := resp.(*protocol.SaslHandshakeResponse); r.ErrorCode == kerr.IllegalSaslState.Code {
+		if r := resp.(*protocol.SaslHandshakeResponse); r.ErrorCode != 0 && len(r.Mechanisms) == 0 {
 			return fmt.Errorf("%w: the peer's listener takes no SASL login; use the security protocol PLAINTEXT or SSL", ErrAuthentication)
 		} else if r.ErrorCode != 0 {
 			return fmt.Errorf("%w: the peer has not enabled mechanism %s, only %v", ErrAuthentication, req.Mechanism, r.Mechanisms)

@@ -172,6 +172,7 @@ func (s *site) await(id int, line, want string) {
 	if strings.Contains(line, "ottla ") && !explicitTarget.MatchString(line) {
 		s.t.Fatalf("the command names no server: %s", line)
 	}
+	line = strings.Replace(line, "ottla rebalance ", "ottla rebalance --max-disk-use 100 ", 1) // the test's disk may be almost full
 	if s.secured {
 		if line = strings.ReplaceAll(line, "--command-config server.properties", ""); !strings.Contains(line, "--command-config") {
 			line = strings.ReplaceAll(line, "--bootstrap-", "--command-config admin.properties --bootstrap-")
