@@ -11,6 +11,7 @@ func TestSafeToStopSeesAFullDisk(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.Topic("orders", 1), ottlatest.Setting("min.insync.replicas", "2"))
 	check := "cluster safe-to-stop --bootstrap-server " + c.Node(1).Addr() + " --id "
+	expect(t, 0, check+"1 --wait", "") // the followers have created their logs
 	c.Node(3).FillDisk()
 	expect(t, 1, check+"2", "", "waiting for broker 3", "the disk of broker 3 is full")
 	expect(t, 0, check+"3", "")
