@@ -12,8 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
-// fencedPatience is how long each checkpoint waits for a broker that is probably dead.
-const fencedPatience = 500 * time.Millisecond
+// fencedProbeTimeout is how long each checkpoint waits for a broker that is probably dead.
+const fencedProbeTimeout = 500 * time.Millisecond
 
 // confirmation is what the brokers say of the leaders after the readings.
 type confirmation struct {
@@ -74,7 +74,7 @@ func (r *round) askFencedBrokers(c *confirmation, topics []string) {
 	for _, addr := range slices.Sorted(maps.Keys(addresses)) {
 		r.cluster.Peek(addr, topics, func(m *source.Metadata, _ error) { r.task.Post(func() { responses = append(responses, m) }) })
 	}
-	r.task.UntilOrFor(fencedPatience, func() bool { return len(responses) == len(addresses) })
+	r.task.UntilOrFor(fencedProbeTimeout, func() bool { return len(responses) == len(addresses) })
 	for _, m := range responses {
 		for _, p := range r.working() {
 			if m != nil && m.Leader(p.name).Epoch > p.leader.Epoch && topicID(p.name.Topic, m.Topics[p.name.Topic]) == p.topic.ID {

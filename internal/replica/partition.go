@@ -56,7 +56,7 @@ type Partition struct {
 	deleted          bool  // the replica was deleted, or the Manager was closed
 	epochStartOffset int64 // the log end offset when this broker became leader in the current epoch
 
-	// followersMu guards the fields below it, and orders the updates of the high watermark.
+	// followersMu guards followers, pendingISR, overload and deletedBelow, and orders the updates of the high watermark.
 	// While this broker leads, the high watermark never decreases, and it is at most the log end
 	// offset of every replica in the ISR.
 	followersMu sync.Mutex

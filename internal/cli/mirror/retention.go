@@ -63,7 +63,7 @@ func (r *run) delete(ctx context.Context) error {
 	}
 	fmt.Fprintf(r.Out, "Deleted mirror %s.\n", r.mirror)
 	for _, t := range unlimited {
-		fmt.Fprintf(r.Err, "Warning: topic %s keeps an unlimited retention. Its source had %s; set that with ottla configs.\n",
+		fmt.Fprintf(r.Err, "Warning: topic %s keeps an unlimited retention. Its source had %s; setting that with ottla configs may delete the only copy of old records.\n",
 			t.Topic, command.Printable(cutover.Assignments(t.Settings)))
 	}
 	return nil
