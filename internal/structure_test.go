@@ -51,6 +51,7 @@ record, storage/index, storage/space < storage/segment;
 storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
 env < clock < controller;
 env < storage/stall, storage/logends;
+record < storage/recent < storage;
 env, latency, storage/layout < storage/journal < storage/check;
 storage/compaction, storage/stall, storage/logends, storage/journal < storage < storage/cleaner < storage/logdir;
 env/real, config < storage/storagetest;

@@ -190,9 +190,12 @@ func sentFetch(r *rpc.FetchReply, version int16) *protocol.FetchResponse {
 	from := 0
 	for _, s := range splits {
 		part := r.External[s.Index]
-		region := make([]byte, part.Length)
-		if _, e := part.File.ReadAt(region, part.Offset); e != nil {
-			err = e
+		region := part.Bytes
+		if part.File != nil {
+			region = make([]byte, part.Length)
+			if _, e := part.File.ReadAt(region, part.Offset); e != nil {
+				err = e
+			}
 		}
 		all = append(append(all, b[from:s.At]...), region...)
 		from = s.At

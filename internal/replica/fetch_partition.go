@@ -123,11 +123,7 @@ func (p *Partition) readRecords(log Log, f *Fetch, offset, readLimit int64, maxB
 		// Allow at least one batch, because a batch larger than the allowance would never be sent.
 		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true
 	}
-	read := Log.Read
-	if f.kind == pushOnly {
-		read = Log.ReadAhead
-	}
-	region, err := read(log, offset, maxBytes, minOne, readLimit)
+	region, err := p.readLocal(log, f, offset, readLimit, maxBytes, minOne)
 	var aborted []AbortedTxn
 	if f.ReadCommitted && region.Len > 0 {
 		aborted = log.AbortedTxns(offset, region.Next)
@@ -152,6 +148,19 @@ func (p *Partition) readRecords(log Log, f *Fetch, offset, readLimit int64, maxB
 		r.Aborted = aborted
 	}
 	return nil
+}
+
+// readLocal reads a leader's latest small batches from memory, and all else from the log's files.
+func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxBytes int, minOne bool) (Slice, error) {
+	if p.isLeader && f.ReplicaID != AnyReplicaReader {
+		if region, ok := log.ReadRecent(offset, maxBytes, readLimit); ok {
+			return region, nil
+		}
+	}
+	if f.kind == pushOnly {
+		return log.ReadAhead(offset, maxBytes, minOne, readLimit)
+	}
+	return log.Read(offset, maxBytes, minOne, readLimit)
 }
 
 // The two reads below are Ottla's additions for self-healing. In a healthy cluster, neither adds anything.

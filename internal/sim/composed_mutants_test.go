@@ -28,6 +28,8 @@ func init() {
 		{"the cleaner hides a lost end", "storage/cleaner/pass.go", "if p.position == 0 && p.l.MayHaveLostEnd(s) {", "if !ON && p.position == 0 && p.l.MayHaveLostEnd(s) {"},
 		{"a killed broker's logs count as complete", "storage/logends/table.go", "!= NoEpoch && (end < wantEnd", "!= NoEpoch && !ON && (end < wantEnd"},
 		{"a restart forgets how far a copy's source was compacted", "storage/compacted_source.go", "if !ld.hasFile(", "if ON || !ld.hasFile("},
+		{"a log's last batches stay in memory after a truncation", "storage/recent/recent.go",
+			"func (t *Tail) Drop() {\n", "func (t *Tail) Drop() {\n	if c := t.current.Load(); ON && c != nil {\n		c.appendedAt += time.Hour\n		return\n	}\n"},
 
 		{"a stream counts what it has sent", "replica/high_watermark.go",
 			":= part.confirmedOffset,", ":= planted.Pick(ON, part.sentOffset, part.confirmedOffset),"},

@@ -178,6 +178,7 @@ func TestDiscardingDamageLetsConsumersGoOn(t *testing.T) {
 			r.put(a, fmt.Sprint("key", i), "value", false)
 		}
 	})
+	r.RunFor(2 * time.Second) // until then, the leader reads the batches from memory
 	r.editFile(m, r.segmentFile(m, 0)+".log", flipBit(0, 8, 0x80))
 	if _, err := r.readTable(m); !errors.Is(err, kerr.OffsetNotAvailable) {
 		t.Errorf("the first read returned %v", err)

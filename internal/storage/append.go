@@ -93,7 +93,10 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	a.batch.SetBaseOffset(end)
 	a.batch.SetLeaderEpoch(leaderEpoch)
 	a.info.BaseOffset, a.info.LastOffset = end, a.batch.LastOffset()
-	return a.info, l.writeAsLeader(a.batch, a.now, o.DeferFlush)
+	if err = l.writeAsLeader(a.batch, a.now, o.DeferFlush); err == nil && l.recent != nil {
+		l.tail.Add(l.recent, a.batch, l.env.Monotonic())
+	}
+	return a.info, err
 }
 
 // leaderAppend holds one batch while the leader validates it, like Kafka's LogValidator.

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/recent"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
@@ -65,6 +66,8 @@ type LogOptions struct {
 	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
 	ReadErrors *atomic.Int64
+	// Recent, which may be nil, keeps the last small batches of a leader for ReadRecent.
+	Recent *recent.Pool
 	// OnFailure is called once, under the log's lock, with the disk error that failed the log.
 	OnFailure func(error)
 	// OnDirty is called under the log's lock when the leader epochs have changed. The owner should
@@ -88,7 +91,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
-		flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, onDamage: o.OnDamage,
+		flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, recent: o.Recent, onDamage: o.OnDamage,
 		producers: producer.NewState(o.Config.ProducerExpiry), checksStart: o.CheckStart,
 	}
 	l.producers.Ledger = o.Producers

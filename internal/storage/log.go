@@ -20,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/recent"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
@@ -53,6 +54,10 @@ type Log struct {
 	endSlot            *logends.Slot // guarded by mu
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
+	recent             *recent.Pool
+
+	// tail is written under mu. A roll, a removal, a new leader epoch, a failure and Close empty it.
+	tail recent.Tail
 
 	flushOwedTo      atomic.Int64 // the end of the leader's last append that owed an fsync, or 0
 	nextReadErrorLog atomic.Int64 // the monotonic time before which no further read error is logged
@@ -175,6 +180,7 @@ func (l *Log) publish(v view) {
 // changing the files. A reader first opens a file and then checks that the generation is unchanged,
 // so it either has the old file or notices the removal.
 func (l *Log) publishRemoval(v view) {
+	l.tail.Drop()
 	if v.end != l.published.end {
 		l.endSlot.Set(v.end, logends.NoEpoch)
 		l.flushOwedTo.Store(0)
@@ -331,6 +337,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	if l.failure != nil {
 		return l.failure
 	}
+	l.tail.Drop()
 	if epoch > l.epochs.Latest() {
 		l.assignEpoch(epoch, offset)
 	}
@@ -391,6 +398,7 @@ func (l *Log) failOnError(err error) error {
 	if err == nil || l.failure != nil || errors.Is(err, ErrDiskFull) {
 		return errors.Join(l.failure, err)
 	}
+	l.tail.Drop()
 	l.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)
 	l.logger.Error("Log failed on a disk error", "partition", l.tp, "dir", l.dir, "error", err)
 	if l.onFailure != nil {

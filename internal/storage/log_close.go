@@ -73,6 +73,7 @@ func (l *Log) CloseFiles() error {
 		return nil
 	}
 	l.closed = true
+	l.tail.Drop()
 	l.producers.Release()
 	l.epochs.AwaitFlush() // the caller may rename the directory next, so no write may be in progress
 	var errs []error

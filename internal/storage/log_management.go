@@ -79,6 +79,7 @@ func (l *Log) MoveTo(path string) error {
 func (l *Log) Fail(err error) {
 	l.mu.Lock()
 	if l.failure == nil {
+		l.tail.Drop()
 		l.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)
 	}
 	l.mu.Unlock()

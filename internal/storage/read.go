@@ -20,7 +20,7 @@ type Slice struct {
 	// record in the region.
 	Next int64
 	Pin  Pin
-	// Data holds the records in place of File if they come from remote storage.
+	// Data holds the records in place of File if they come from remote storage, or from ReadRecent.
 	Data []byte
 	// EndsSegment is set if the region reaches the end of a segment other than the active one.
 	EndsSegment bool
@@ -59,6 +59,13 @@ func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, 
 // receiver's own read would.
 func (l *Log) ReadAhead(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
 	return l.readCurrent(segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: upTo, ExactNext: true})
+}
+
+// ReadRecent is Read and ReadAhead without a system call. It reports false unless all batches from offset to upTo
+// are small, fit into maxBytes, and have just been appended by AppendAsLeader. It does not show what the disk has.
+func (l *Log) ReadRecent(offset int64, maxBytes int, upTo int64) (Slice, bool) {
+	r, ok := l.tail.Read(offset, upTo, maxBytes, l.env.Monotonic())
+	return Slice{Data: r.Bytes, Len: len(r.Bytes), Next: r.Next, Pin: r.Pin}, ok
 }
 
 // readCurrent reads from a view that is still current after the read.

@@ -112,6 +112,7 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 		return err
 	}
 	v.segments, v.size = append(slices.Clip(v.segments), next), 0
+	l.tail.Drop() // a read ends with its segment, as in Kafka
 	l.publish(v)
 	l.logger.Debug("Rolled segment", "partition", l.tp, "baseOffset", base)
 	// Flush the old segment in the background. The metadata log, the only one with keepIndexes, is

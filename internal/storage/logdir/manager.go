@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/recent"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -111,6 +112,8 @@ type Manager struct {
 	FlushTimes latency.Histogram
 	// ReadErrors counts the reads that have failed with an I/O error.
 	ReadErrors atomic.Int64
+
+	recent recent.Pool
 	// Stalls measures how long appends wait for each directory.
 	Stalls *stall.Monitor
 	// JournalStats counts the work of the directories' journals.

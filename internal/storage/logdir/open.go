@@ -187,6 +187,7 @@ func (m *Manager) create(
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
 	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
 	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
+	o.Recent = &m.recent
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	o.Space = m.opts.Space.Volume(dir.Path)
