@@ -217,6 +217,10 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
+	end := p.log.EndOffset()
+	if p.appendedTo.Store(end); a.Acks == AcksAll {
+		p.awaitedTo.Store(end)
+	}
 	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits
 	// for the fsync as well, because the original batch may not have been fsynced yet.
 	if p.log.NeedsFlush() {

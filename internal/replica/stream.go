@@ -50,10 +50,11 @@ type stream struct {
 	// silentAt is the time from which the follower counts as silent, and gets no more pushes.
 	silentAt time.Duration
 
-	pushing  bool // a push is being read or written
-	due      bool // a push would probably have something to carry
-	probed   bool // the follower waits for a push, even an empty one
-	timerSet bool // a timer ends the pause between two pushes
+	pushing bool // a push is being read or written
+	due     bool // a push would probably have something to carry
+	probed  bool // the follower waits for a push, even an empty one
+	// timerAt is when a timer ends the pause between two pushes, or 0.
+	timerAt time.Duration
 
 	// A partition that is neither ready nor idle is in one of these lists, or is paused.
 	backlog   []*sessionPartition // have unread records, and take turns as far as their limits allow

@@ -21,6 +21,9 @@ func (st *stream) onChange(p *sessionPartition) bool {
 		p.isDrained = false
 		st.session.nextTurn(p)
 	}
+	if s := p.source; s != nil && s.appendedTo.Load() > p.part.Offset {
+		st.window.OnAppend(s.awaitedTo.Load() > p.part.Offset)
+	}
 	if !st.due && !p.paused && !p.inBacklog && !p.dropped {
 		st.due = p.source == nil || p.source.hasNewsFor(st.request.replicaID, &p.part)
 	}
@@ -45,8 +48,8 @@ func (st *stream) mayPush() bool {
 		return false
 	}
 	pause := st.window.Pause(now)
-	if pause > 0 && !st.timerSet {
-		st.timerSet = true
+	if pause > 0 && (st.timerAt == 0 || now+pause < st.timerAt) {
+		st.timerAt = now + pause
 		st.session.m.env.AfterFunc(pause, st.onPauseOver)
 	}
 	return pause <= 0
@@ -54,7 +57,7 @@ func (st *stream) mayPush() bool {
 
 func (st *stream) onPauseOver() {
 	st.session.mu.Lock()
-	st.timerSet = false
+	st.timerAt = 0
 	st.session.mu.Unlock()
 	st.push()
 }

@@ -135,3 +135,26 @@ func TestAStreamTimesItsRoundTripAgainAndStopsForASilentFollower(t *testing.T) {
 	must(t, s.update(1, 2))
 	s.expect(ping, pushed{0, 2, 0})
 }
+
+func TestManyUnawaitedWritesShareAPushUntilAProducerWaits(t *testing.T) {
+	const free = 8
+	s := newStream(t)
+	write := func(acks int16, times int) {
+		for range times {
+			s.produce("t", acks, time.Minute, 1)
+		}
+	}
+	write(AcksLeader, free+3)
+	if s.sim.RunFor(10 * time.Millisecond); len(s.pushes) != free {
+		t.Errorf("the pushes are %v, want one for each of the first %d writes", s.pushes, free)
+	}
+	s.pushes = nil
+	s.sim.RunFor(11 * time.Millisecond)
+	write(AcksLeader, 2)
+	s.sim.RunFor(time.Millisecond)
+	write(AcksAll, 1)
+	want := []pushed{{free, free + 3, 0}, {free + 3, free + 6, 0}}
+	if s.sim.RunFor(2 * time.Millisecond); !slices.Equal(s.pushes, want) {
+		t.Errorf("the later pushes are %v, want %v", s.pushes, want)
+	}
+}

@@ -22,6 +22,8 @@ type Load struct {
 	total     int64
 	copied    int64 // of partitions whose follower is outside the ISR
 	throttled [protocol.StreamThrottles]int64
+	// The leader's appends, by whether their producer waits for the followers.
+	awaited, unawaited int64
 }
 
 // Count adds the bytes that were read for one partition.
@@ -50,6 +52,8 @@ func (l Load) IsMostlyCopied() bool { return 2*l.copied > l.total }
 func (l *Load) add(other Load, sign int64) {
 	l.total += sign * other.total
 	l.copied += sign * other.copied
+	l.awaited += sign * other.awaited
+	l.unawaited += sign * other.unawaited
 	for i := range l.throttled {
 		l.throttled[i] += sign * other.throttled[i]
 	}

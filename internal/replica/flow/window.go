@@ -29,6 +29,9 @@ const (
 	// Beyond freePushes in flight, small pushes are spread evenly over the round trip, at most maxPushGap apart.
 	freePushes = 8
 	maxPushGap = 2 * time.Millisecond
+	// With as many unawaited appends in flight, a stream collects for collectTime. Its small pushes are then a round trip
+	// apart, as the responses of Fetch are, and at most maxCollectingGap.
+	collectTime, maxCollectingGap = 100 * time.Millisecond, 20 * time.Millisecond
 )
 
 // sentPush is a push with records that is in flight.
@@ -46,9 +49,11 @@ type Window struct {
 	pushes   uint64 // sent so far
 	inFlight []sentPush
 	load     Load // the sum of inFlight
+	unsent   Load // the appends since the last push with records
 	credits  [protocol.StreamThrottles]int64
 
-	roundTrip roundTrip
+	roundTrip     roundTrip
+	collectsUntil time.Duration
 	// size is what the stream moves in queueTime, and copySize what its copies move in copyTime.
 	size, copySize int64
 	hasQueue       bool // the last reported push took longer than queueTime
@@ -79,6 +84,8 @@ func (w *Window) IsOpen(now time.Duration) bool {
 		return false // the cost is per push or per write, so records must share them
 	case w.load.total < smallPushBytes && w.roundTrip.value > 0 && w.roundTrip.value < shortRoundTrip:
 		return false
+	case w.isCollecting(now) && w.roundTrip.value <= maxCollectingGap:
+		return false
 	}
 	return w.load.total < alwaysInFlight || w.hasRoom(w.load.total, w.size)
 }
@@ -90,13 +97,30 @@ func (w *Window) hasRoom(inFlight, size int64) bool {
 	return inFlight < size+min(size, w.pushBytes) || w.isCrowded && w.largePushes == 1
 }
 
+// OnAppend counts an append for the next push. isAwaited says that its producer waits for the followers.
+func (w *Window) OnAppend(isAwaited bool) {
+	if isAwaited {
+		w.unsent.awaited++
+	} else {
+		w.unsent.unawaited++
+	}
+}
+
 // Pause returns how long an open window delays the next push, so that it carries more records.
 func (w *Window) Pause(now time.Duration) time.Duration {
-	n := len(w.inFlight)
-	if n < freePushes || w.inFlight[n-1].load.total >= smallPushBytes {
-		return 0
+	switch n := len(w.inFlight); {
+	case w.isCollecting(now):
+		return w.inFlight[n-1].sentAt + maxCollectingGap - now
+	case n >= freePushes && w.inFlight[n-1].load.total < smallPushBytes:
+		return w.inFlight[n-1].sentAt + min(w.roundTrip.value/freePushes, maxPushGap) - now
 	}
-	return w.inFlight[n-1].sentAt + min(w.roundTrip.value/freePushes, maxPushGap) - now
+	return 0
+}
+
+// isCollecting reports whether the next push follows a small one, and may wait because no producer waits for it.
+func (w *Window) isCollecting(now time.Duration) bool {
+	n := len(w.inFlight)
+	return now < w.collectsUntil && n > 0 && w.inFlight[n-1].load.total < smallPushBytes && w.load.awaited+w.unsent.awaited == 0
 }
 
 // NeedsPing reports whether the next push must be empty. The push after it need not wait.
@@ -124,9 +148,14 @@ func (w *Window) OnSent(l Load, isCrowded bool, now time.Duration) {
 		}
 		return
 	}
+	l.add(w.unsent, +1)
+	w.unsent = Load{}
 	w.inFlight = append(w.inFlight, sentPush{number: w.pushes, sentAt: now, load: l, ahead: w.load})
 	w.load.add(l, +1)
 	w.budget.add(l.total)
+	if w.load.unawaited >= freePushes {
+		w.collectsUntil = now + collectTime
+	}
 	if l.total >= smallPushBytes {
 		w.largePushes++
 		w.pushBytes, w.isCrowded = l.total, isCrowded

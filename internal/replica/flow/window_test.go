@@ -133,6 +133,26 @@ func TestSmallPushesWait(t *testing.T) {
 	}
 }
 
+func TestOnAShortLinkManyUnawaitedAppendsWaitForTheReport(t *testing.T) {
+	small, now := loadOf(100, Class{}), time.Second
+	w := pinged(NewBudgets(unlimited, unlimited), 1, 8*ms)
+	for range freePushes {
+		w.OnAppend(false)
+	}
+	if w.OnSent(small, false, now); w.IsOpen(now + 7*ms) {
+		t.Error("a second push follows within the round trip")
+	}
+	now += 8 * ms
+	w.OnUpdate(protocol.StreamUpdate{Received: 2}, now)
+	w.OnAppend(false)
+	if w.OnSent(small, false, now); w.IsOpen(now) {
+		t.Error("one quiet round trip ends the collecting")
+	}
+	if w.OnAppend(true); !w.IsOpen(now) || w.Pause(now) > 0 {
+		t.Error("a write with acks=all waits for the report")
+	}
+}
+
 func TestPushesOfOrdinaryBatchesFollowEachOtherInAQueue(t *testing.T) {
 	batch, now := loadOf(16<<10, Class{}), time.Second
 	w := pinged(NewBudgets(unlimited, unlimited), 1, ms)
