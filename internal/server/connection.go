@@ -52,6 +52,7 @@ type connection struct {
 	paused                        bool          // reading is paused because too many calls are in flight
 	mutedUntil                    time.Duration // the end of the throttle time, or 0
 	unmuteTimer                   env.Timer
+	convoy                        convoy
 	lastClient                    quota.Client // see setClient; written only by the goroutine that reads the connection
 	closing                       bool         // responses are dropped from now on
 	closed                        bool         // the method Closed has been called
@@ -199,8 +200,7 @@ func (conn *connection) saveSoftware(x exchange) {
 	}
 }
 
-// onResponse marks a call as complete. Responses must go out in request order, so it then sends the
-// responses at the head of the list, up to the first call whose handler is still running.
+// onResponse marks a call as complete.
 func (conn *connection) onResponse(c *call, state callState) {
 	var withoutResponse []*call
 	conn.mu.Lock()
@@ -212,7 +212,13 @@ func (conn *connection) onResponse(c *call, state callState) {
 	if conn.closed { // Closed has emptied the list, so the loop below does not see c
 		withoutResponse = append(withoutResponse, c)
 	}
-	for conn.first != nil && conn.first.state != callHandling {
+	conn.sendResponsesAndUnlock(withoutResponse)
+}
+
+// sendResponsesAndUnlock sends the responses in request order, up to the first call whose handler is still
+// running. It releases mu, and then ends the calls that have no response.
+func (conn *connection) sendResponsesAndUnlock(withoutResponse []*call) {
+	for conn.first != nil && conn.first.state != callHandling && conn.mayRespond(conn.first) {
 		c := conn.first
 		conn.first = c.next
 		if conn.first == nil {
