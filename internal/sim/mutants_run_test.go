@@ -5,50 +5,88 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
 // TestMutants builds the simulator once with all mutants disabled, and enables one at a time. Each
-// must break a seed that passes without it. OTTLA_SIM_SEEDS limits the seeds per mutant. The test
-// first runs them all without mutants, which takes hours for all families; name one to shorten that.
+// must break seeds that pass without it. OTTLA_SIM_SEEDS limits the seeds per mutant.
 //
 //	go test -tags mutants -run 'TestMutants$/Composed' -timeout 0 -v ./internal/sim
 func TestMutants(t *testing.T) {
 	binary := buildMutants(t)
-	for test, list := range mutantsByTest {
-		t.Run(test, func(t *testing.T) { findMutants(t, binary, test, list) })
+	for _, test := range slices.Sorted(maps.Keys(mutantsByTest)) {
+		h := &hunt{binary: binary, test: test}
+		t.Run(test, func(t *testing.T) {
+			t.Parallel()
+			for _, m := range mutantsByTest[test] {
+				t.Run(m.name, func(t *testing.T) {
+					t.Parallel()
+					h.find(t, m.name)
+				})
+			}
+		})
 	}
 }
 
-func findMutants(t *testing.T, binary, test string, mutants []mutant) {
-	seeds := number(t, "OTTLA_SIM_SEEDS", 1500)
-	run := func(t *testing.T, name string, seeds int) (out string, found bool) {
-		cmd := exec.Command(binary, "-test.run", test+"$", "-test.timeout", "2h")
-		cmd.Env = append(os.Environ(), fmt.Sprintf("OTTLA_SIM_SEEDS=%d", seeds), "OTTLA_MUTANT="+name)
-		b, err := cmd.CombinedOutput()
-		return string(b), err != nil
+// seedsPerRun is how many seeds one process plays.
+const seedsPerRun = 5
+
+// rareMutants names a seed for each mutant that takes long to find. It only saves time: if a change
+// of the product lets the seed pass, the search starts at 1.
+var rareMutants = map[string]int{}
+
+// hunt searches for the mutants of one test.
+type hunt struct {
+	binary, test string
+	sound        sync.Map // the first seeds of the runs that have passed without a mutant
+}
+
+func (h *hunt) find(t *testing.T, name string) {
+	var firsts []int
+	if seed, ok := rareMutants[name]; ok {
+		firsts = append(firsts, seed)
 	}
-	if out, found := run(t, "", seeds); found {
-		t.Fatalf("without a mutant: %s", out)
+	seeds := 1
+	if strings.HasSuffix(h.test, "Seeds") {
+		seeds = number(t, "OTTLA_SIM_SEEDS", 1500)
 	}
-	for _, m := range mutants {
-		t.Run(m.name, func(t *testing.T) {
-			out, found := run(t, m.name, seeds)
-			if !found {
-				t.Fatalf("%d clusters with it were found to be in order", seeds)
+	for first := 1; first <= seeds; first += seedsPerRun {
+		firsts = append(firsts, first)
+	}
+	for _, first := range firsts {
+		out, failed := h.run(name, first)
+		if !failed {
+			continue
+		}
+		if _, isSound := h.sound.Load(first); !isSound {
+			if out, failed := h.run("", first); failed {
+				t.Fatalf("without a mutant: %s", out)
 			}
-			what := regexp.MustCompile(`seed \d+: .{0,160}|panic: .{0,160}`).FindString(out)
-			if what == "" {
-				t.Fatal(out)
-			}
-			t.Log(what)
-		})
+			h.sound.Store(first, true)
+		}
+		what := regexp.MustCompile(`seed \d+: .{0,160}|panic: .{0,160}`).FindString(out)
+		if what == "" {
+			t.Fatal(out)
+		}
+		t.Log(what)
+		return
 	}
+	t.Fatalf("%s passes with the mutant in %d runs", h.test, len(firsts))
+}
+
+func (h *hunt) run(mutant string, first int) (out string, failed bool) {
+	cmd := exec.Command(h.binary, "-test.run", h.test+"$", "-test.failfast", "-test.timeout", "10m")
+	cmd.Env = append(os.Environ(), fmt.Sprint("OTTLA_SIM_FIRST=", first), fmt.Sprint("OTTLA_SIM_SEEDS=", seedsPerRun), "OTTLA_MUTANT="+mutant)
+	b, err := cmd.CombinedOutput()
+	return string(b), err != nil
 }
 
 // planted is a package that only this build has.
