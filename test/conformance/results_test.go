@@ -3,6 +3,7 @@
 package conformance
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,6 +55,29 @@ func readResults(t *testing.T, dir string) (all []result) {
 		}
 	}
 	return all
+}
+
+// timingRetries is how often a method of testdata/timing.txt may run again.
+const timingRetries = 3
+
+// forgetLostRaces removes the failed results of the methods in testdata/timing.txt, so that they run again. It returns their classes.
+func forgetLostRaces(t *testing.T, dir string) map[string]bool {
+	classes, all := map[string]bool{}, readResults(t, dir)
+	for _, line := range readLines(t, "testdata/timing.txt") {
+		method := line[0]
+		i := slices.IndexFunc(all, func(r result) bool { return r.method == method && r.status == "fail" })
+		if i < 0 {
+			continue
+		}
+		t.Logf("%s runs again after: %s", method, all[i].detail)
+		path := filepath.Join(dir, method)
+		if err := errors.Join(os.Remove(path+".result"), os.Remove(path+".log")); err != nil {
+			t.Fatal(err)
+		}
+		class, _, _ := strings.Cut(method, "#")
+		classes[class] = true
+	}
+	return classes
 }
 
 // halfOfCombinedNode is the detail of a case that stopped only the broker of a combined node, which

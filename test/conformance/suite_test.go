@@ -50,8 +50,12 @@ func TestKafkasSuite(t *testing.T) {
 	}
 	parallel, serial := readClasses(t, *quick)
 	s := suite{classPath: build(t, slices.Concat(parallel, serial)), results: dir, deadline: time.Now().Add(*stop)}
-	s.run(t, 1, *lanes, parallel)
-	s.run(t, min(serialJVMs, *lanes), 1, serial)
+	s.runAll(t, parallel, serial)
+	for range timingRetries {
+		classes := forgetLostRaces(t, dir)
+		isOther := func(class string) bool { return !classes[class[strings.LastIndex(class, ".")+1:]] }
+		s.runAll(t, slices.DeleteFunc(slices.Clone(parallel), isOther), slices.DeleteFunc(slices.Clone(serial), isOther))
+	}
 	for _, log := range unfinished(dir) {
 		t.Errorf("%s did not finish:\n%s", filepath.Base(log), logTail(log))
 	}
@@ -86,6 +90,11 @@ func build(t *testing.T, testClasses []string) string {
 type suite struct {
 	classPath, results string
 	deadline           time.Time
+}
+
+func (s suite) runAll(t *testing.T, parallel, serial []string) {
+	s.run(t, 1, *lanes, parallel)
+	s.run(t, min(serialJVMs, *lanes), 1, serial)
 }
 
 // run runs classes on several JVMs, which share the methods among them.

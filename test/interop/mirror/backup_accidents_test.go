@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -79,9 +80,19 @@ type accidents struct {
 
 func newAccidents(c *trio, source ...string) *accidents {
 	a := &accidents{trio: c, source: source, store: "file://" + c.t.TempDir(), history: map[string][]version{}, plain: shop.Client(c.t, c.bootstrap())}
-	a.transaction = shop.Client(c.t, c.bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("shop"))
+	a.transaction = shop.Client(c.t, c.bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("shop"), kgo.Dialer(dialPatiently))
 	a.admin = kadm.NewClient(shop.Client(c.t, c.bootstrap()))
 	return a
+}
+
+// dialPatiently reports a refused connection as a closed one. franz-go retries only the second, and
+// would otherwise fail a transaction if it asks a killed broker for the coordinator.
+func dialPatiently(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return nil, fmt.Errorf("connect to %s: %w", addr, net.ErrClosed)
+	}
+	return conn, err
 }
 
 func (a *accidents) run() {
