@@ -159,6 +159,7 @@ func (b *Broker) Publishers() []image.Publisher {
 // Shutdown asks the controller to move the broker's leaderships away. It calls done once, when that
 // has finished or after timeout (0 for no limit).
 func (b *Broker) Shutdown(timeout time.Duration, done func()) {
+	b.replicas.BeginShutdown()
 	b.lifecycle.Shutdown(timeout, func() {
 		b.assignments.Close()
 		done()

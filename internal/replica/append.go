@@ -122,6 +122,7 @@ func (a *Append) finish() {
 			a.m.Pacer.CompletePart(&a.paced, i)
 		} else {
 			a.incompleteEntries++
+			e.Partition.awaitedTo.Store(e.Partition.appendedTo.Load()) // a handover makes AcksLeader wait too
 		}
 	}
 	if a.incompleteEntries == 0 {
@@ -217,10 +218,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
-	end := p.log.EndOffset()
-	if p.appendedTo.Store(end); a.Acks == AcksAll {
-		p.awaitedTo.Store(end)
-	}
+	p.noteAppend(a.Acks == AcksAll)
 	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits
 	// for the fsync as well, because the original batch may not have been fsynced yet.
 	if p.log.NeedsFlush() {

@@ -115,6 +115,7 @@ func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o App
 		if err != nil {
 			return -1, diskError(err)
 		}
+		p.noteAppend(true /* isAwaited */)
 		p.advanceHighWatermark()
 		return info.LastOffset, nil
 	}()

@@ -151,6 +151,7 @@ type Manager struct {
 	peers     Peers
 	throttles throttles
 
+	isLeaving     atomic.Bool // see BeginShutdown
 	streamBudgets *flow.Budgets
 
 	mirrorTopics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror

@@ -74,7 +74,7 @@ type Partition struct {
 	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
 	appendedTo       atomic.Int64 // the log end offset after the last append as leader; it only paces the pushes
-	awaitedTo        atomic.Int64 // the same for the last append with AcksAll
+	awaitedTo        atomic.Int64 // the same for the last append whose writer waits for the followers
 	lastConsumerRead atomic.Int64 // monotonic time of the last consumer read on this follower, or 0
 	// positionedEpoch is the last leader epoch in which FetchPosition was called, plus one so that
 	// the zero value means "never".

@@ -30,6 +30,17 @@ func (st *stream) onChange(p *sessionPartition) bool {
 	return st.mayPush()
 }
 
+// noteAppend lets the streams tell whether the leader's last append may wait for others. The caller holds mu for reading.
+func (p *Partition) noteAppend(isAwaited bool) {
+	end := p.log.EndOffset()
+	if p.appendedTo.Store(end); isAwaited || p.m.isLeaving.Load() {
+		p.awaitedTo.Store(end)
+	}
+}
+
+// BeginShutdown makes the streams stop collecting, because the next leader lacks what they have not sent.
+func (m *Manager) BeginShutdown() { m.isLeaving.Store(true) }
+
 // hasNewsFor reports whether a read for a follower would end the wait of a Fetch.
 func (p *Partition) hasNewsFor(follower int32, part *FetchPart) bool {
 	f := Fetch{ReplicaID: follower}

@@ -136,25 +136,34 @@ func TestAStreamTimesItsRoundTripAgainAndStopsForASilentFollower(t *testing.T) {
 	s.expect(ping, pushed{0, 2, 0})
 }
 
-func TestManyUnawaitedWritesShareAPushUntilAProducerWaits(t *testing.T) {
+func TestManyUnawaitedWritesShareAPushUntilOneIsUrgent(t *testing.T) {
 	const free = 8
-	s := newStream(t)
-	write := func(acks int16, times int) {
-		for range times {
-			s.produce("t", acks, time.Minute, 1)
+	for name, urgent := range map[string]func(*testStream){
+		"acks=all": func(s *testStream) { s.produce("t", AcksAll, time.Minute, 1) },
+		"shutdown": func(s *testStream) { s.BeginShutdown(); s.produce("t", AcksLeader, 0, 1) },
+		"coordinator": func(s *testStream) {
+			_, err := (&CoordinatorLog{p: s.p}).AppendAsLeader(0, leaderBatch(0, 0, 1))
+			must(t, err)
+		},
+	} {
+		s := newStream(t)
+		write := func(times int) {
+			for range times {
+				s.produce("t", AcksLeader, 0, 1)
+			}
 		}
-	}
-	write(AcksLeader, free+3)
-	if s.sim.RunFor(10 * time.Millisecond); len(s.pushes) != free {
-		t.Errorf("the pushes are %v, want one for each of the first %d writes", s.pushes, free)
-	}
-	s.pushes = nil
-	s.sim.RunFor(11 * time.Millisecond)
-	write(AcksLeader, 2)
-	s.sim.RunFor(time.Millisecond)
-	write(AcksAll, 1)
-	want := []pushed{{free, free + 3, 0}, {free + 3, free + 6, 0}}
-	if s.sim.RunFor(2 * time.Millisecond); !slices.Equal(s.pushes, want) {
-		t.Errorf("the later pushes are %v, want %v", s.pushes, want)
+		write(free + 3)
+		if s.sim.RunFor(10 * time.Millisecond); len(s.pushes) != free {
+			t.Errorf("the pushes are %v, want one for each of the first %d writes", s.pushes, free)
+		}
+		s.pushes = nil
+		s.sim.RunFor(11 * time.Millisecond)
+		write(2)
+		s.sim.RunFor(time.Millisecond)
+		urgent(s)
+		want := []pushed{{free, free + 3, 0}, {free + 3, free + 6, 0}}
+		if s.sim.RunFor(2 * time.Millisecond); !slices.Equal(s.pushes, want) {
+			t.Errorf("%s: the later pushes are %v, want %v", name, s.pushes, want)
+		}
 	}
 }

@@ -117,10 +117,9 @@ func (w *Window) Pause(now time.Duration) time.Duration {
 	return 0
 }
 
-// isCollecting reports whether the next push follows a small one, and may wait because no producer waits for it.
+// isCollecting reports whether the next push follows only small ones, and may wait because no producer waits for it.
 func (w *Window) isCollecting(now time.Duration) bool {
-	n := len(w.inFlight)
-	return now < w.collectsUntil && n > 0 && w.inFlight[n-1].load.total < smallPushBytes && w.load.awaited+w.unsent.awaited == 0
+	return now < w.collectsUntil && len(w.inFlight) > 0 && w.largePushes == 0 && w.load.awaited+w.unsent.awaited == 0
 }
 
 // NeedsPing reports whether the next push must be empty. The push after it need not wait.

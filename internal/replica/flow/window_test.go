@@ -153,6 +153,17 @@ func TestOnAShortLinkManyUnawaitedAppendsWaitForTheReport(t *testing.T) {
 	}
 }
 
+func TestCollectingDoesNotHoldBackACopy(t *testing.T) {
+	w := pinged(NewBudgets(unlimited, unlimited), 1, 8*ms)
+	w.OnSent(loadOf(smallPushBytes, Class{IsCopy: true}), false, time.Second)
+	for range freePushes {
+		w.OnAppend(false)
+	}
+	if w.OnSent(loadOf(100, Class{}), false, time.Second); !w.IsOpen(time.Second) || w.Pause(time.Second) > 0 {
+		t.Error("a small push makes the copy wait for its report")
+	}
+}
+
 func TestPushesOfOrdinaryBatchesFollowEachOtherInAQueue(t *testing.T) {
 	batch, now := loadOf(16<<10, Class{}), time.Second
 	w := pinged(NewBudgets(unlimited, unlimited), 1, ms)
