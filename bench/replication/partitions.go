@@ -34,11 +34,12 @@ func (c *cluster) partitions(ctx context.Context, s size, out *beside.Figures) e
 	return nil
 }
 
+const perIdleTopic = 2500
+
 // createIdle creates partitions in several topics, and waits until the brokers have their logs.
 func (c *cluster) createIdle(ctx context.Context, prefix string, partitions int, on ...[]int32) error {
-	const perTopic = 2500
-	for left := partitions; left > 0; left -= perTopic {
-		if err := c.create(ctx, fmt.Sprint(prefix, left), min(left, perTopic), on...); err != nil {
+	for left := partitions; left > 0; left -= perIdleTopic {
+		if err := c.create(ctx, fmt.Sprint(prefix, left), min(left, perIdleTopic), on...); err != nil {
 			return err
 		}
 	}
@@ -92,10 +93,10 @@ func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) erro
 		}
 		return err
 	}
-	if err := errors.Join(memory("no traffic"), c.create(ctx, "written", s.idle), beside.AwaitQuiet(c.nodes())); err != nil {
+	if err := errors.Join(memory("no traffic"), c.createIdle(ctx, "written", s.idle)); err != nil {
 		return err
 	}
-	producer, err := c.client(kgo.DefaultProduceTopic("written"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer, err := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) erro
 	records, v := make([]*kgo.Record, s.idle), value()[:keyedRecordSize]
 	for range 10 {
 		for i := range records {
-			records[i] = &kgo.Record{Partition: int32(i), Value: v}
+			records[i] = &kgo.Record{Topic: fmt.Sprint("written", s.idle-i+i%perIdleTopic), Partition: int32(i % perIdleTopic), Value: v}
 		}
 		if err := producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
 			return err

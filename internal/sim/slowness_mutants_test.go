@@ -16,6 +16,9 @@ func init() {
 		{"the high watermark waits for a straggler", "replica/high_watermark.go", "now() >= f.mayJoinAt &&", "(ON || now() >= f.mayJoinAt) &&"},
 		{"one of two slow followers is a straggler", "replica/straggler.go", "s.isOutrun && !s.hasCompany", "ON && s.hasCompany || s.isOutrun && !s.hasCompany"},
 	}
+	mutantsByTest["TestOneUpdateReportsAPush.*"] = []mutant{
+		{"a report does not wait for the fsync", "replica/fetcher/stream.go", "case f.flushes > 0 &&", "case !ON && f.flushes > 0 &&"},
+	}
 	mutantsByTest["TestDuplicatesDoNotWidenTheWindow"] = []mutant{
 		{"a duplicate widens the window", "replica/admit.go", "|| e.Info.Duplicate:", "|| !ON && e.Info.Duplicate:"},
 	}

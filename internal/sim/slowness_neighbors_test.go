@@ -83,9 +83,13 @@ func TestAFollowerThatMakesWritesFailLeavesIfItCanBeSpared(t *testing.T) {
 				return batches
 			}
 			const span = 200 * time.Second
-			r.RunUntil(span, func() bool { return acked()*batchBytes > 3*rate*int(span.Seconds()) })
-			if isr := r.replica(1, r.topics[0]).State().ISR; !slices.Equal(slices.Sorted(slices.Values(isr)), c.wantISR) {
-				t.Errorf("seed 1: the ISR is %v", isr)
+			p, fewest := r.replica(1, r.topics[0]), len(c.replicas)
+			r.RunUntil(span, func() bool {
+				fewest = min(fewest, len(p.State().ISR))
+				return acked()*batchBytes > 3*rate*int(span.Seconds())
+			})
+			if isr := p.State().ISR; !slices.Equal(slices.Sorted(slices.Values(isr)), c.wantISR) || fewest != len(isr) {
+				t.Errorf("seed 1: the ISR is %v, and has had %d replicas", isr, fewest)
 			}
 			if err := checkRate(int64(acked()*batchBytes), rate*span.Seconds()); err != nil {
 				t.Errorf("seed 1: %v", err)

@@ -336,6 +336,19 @@ func TestAFollowerConfirmsOnlyAfterItsFsync(t *testing.T) {
 	}
 }
 
+func TestOneUpdateReportsAPushAndConfirmsItsFsync(t *testing.T) {
+	r := newStreamRun(t, 0, "log.flush.interval.messages=1")
+	r.create("t", []int32{1, 2})
+	r.latencies("t", 1, 0)
+	r.write("t", "k", -1, 10, func(time.Duration) {})
+	inFlight := func() int64 { _, bytes := r.streams(); return bytes }
+	r.await("the push", streamRoundTrip, func() bool { return inFlight() > 0 })
+	r.await("its report", 2*streamRoundTrip, func() bool { return inFlight() == 0 })
+	if high := r.replica(1, "t").HighWatermark(); high != 2 {
+		t.Errorf("seed 1: the high watermark is %d after the report of offset 1", high)
+	}
+}
+
 func TestBytesInFlightAreBounded(t *testing.T) {
 	const limit, recordBytes = 200_000, 10_000
 	for _, setting := range []string{"ottla.replica.streaming.follower.max.bytes", "ottla.replica.streaming.max.bytes"} {

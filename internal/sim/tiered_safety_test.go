@@ -83,6 +83,17 @@ func TestTieredDeposedLeaderDoesNotApplyOldRetention(t *testing.T) {
 	}
 }
 
+// Only the expiry of remote segments, which the controller confirms, may raise the log start offset past them.
+func TestTieredLocalRetentionKeepsWhatWasUploaded(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		r.alter("remote.log.copy.disable=true", "local.retention.bytes=-2", "retention.ms=3600000")
+		m := r.leading()
+		m.machine.Do("retention", func() { r.must(r.log(m).DeleteOldSegments(m.machine.Now().Add(2 * time.Hour).UnixMilli())) })
+		r.RunFor(time.Second)
+		r.expect(r.log(m).StartOffset() == 0, "the log starts at offset %d", r.log(m).StartOffset())
+	})
+}
+
 func TestTieredRetentionWorksWithoutDescribeOnTheCluster(t *testing.T) {
 	const cluster, literal, all, describe, deny, allow = 4, 3, 2, 8, 2, 3
 	settings := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"}

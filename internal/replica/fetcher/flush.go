@@ -37,6 +37,10 @@ func (f *fetcher) flush() {
 // one, records that the journal has already made durable would wait for the next commit.
 const maxFlushes = 8
 
+// maxReportDelay is how long the report of a push waits for the fsync of its records. One update then has both.
+// On a short link the leader's next push waits too, so its records share their fsyncs, as with Fetch.
+const maxReportDelay = 2 * time.Millisecond
+
 // flushInBackground starts one flush for the partitions in f.unflushed, unless too many are running. It
 // includes the partitions that the fetcher has lost meanwhile, since this broker may now lead them.
 func (f *fetcher) flushInBackground() {
@@ -58,6 +62,9 @@ func (f *fetcher) flushInBackground() {
 		}
 	}
 	st := f.stream
+	if st != nil {
+		st.reportBy = f.m.env.Monotonic() + maxReportDelay
+	}
 	f.unflushed, f.flushes = f.unflushed[:0], f.flushes+1
 	f.m.env.Go("flush", func() {
 		f.m.replicas.FlushAll(logs, func(i int, err error) { partitions[i].err = err })

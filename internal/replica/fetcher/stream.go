@@ -23,6 +23,7 @@ type stream struct {
 	updates              uint64                // sent so far
 	next, sent           protocol.StreamUpdate // the next update so far, and the last one
 	openedAt, lastPushAt time.Duration
+	reportBy             time.Duration // see maxReportDelay; 0 unless the last push has started an fsync
 }
 
 // minProbeInterval keeps a replica.fetch.wait.max.ms of 0 from flooding the leader.
@@ -122,6 +123,7 @@ func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
 	}
 	st, n := f.stream, 0
 	st.next.Received++
+	st.reportBy = 0
 	for i := range resp.Responses {
 		t := &resp.Responses[i]
 		for j := range t.Partitions {
@@ -175,13 +177,17 @@ func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionE
 }
 
 // sendUpdate tells the leader what has changed, if anything has. It reports even an empty push, with which the
-// leader times the round trip. It returns the time at which a throttle that is used up allows more, or -1.
+// leader times the round trip. It returns the time at which to call it again, or -1.
 func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
 	st := f.stream
 	refillAt, refilled := f.setCredits(ready)
 	req := f.buildRequest(ready, st.version)
-	if len(req.Topics) == 0 && len(req.ForgottenTopicsData) == 0 && st.next.Received == st.sent.Received && !st.next.Probe && !refilled {
+	switch {
+	case len(req.Topics) > 0 || len(req.ForgottenTopicsData) > 0 || st.next.Probe || refilled:
+	case st.next.Received == st.sent.Received:
 		return refillAt
+	case f.flushes > 0 && f.m.env.Monotonic() < st.reportBy:
+		return earlier(refillAt, st.reportBy)
 	}
 	req.MaxWaitMs = int32(max(f.m.cfg.MaxWait, minProbeInterval).Milliseconds())
 	req.SetStreamUpdate(st.next)
