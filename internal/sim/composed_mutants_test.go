@@ -7,29 +7,21 @@ func init() {
 			"return max(since, w.client.Load().LastProgress())", "return planted.Pick(ON, since, max(since, w.client.Load().LastProgress()))"},
 		{"a leader releases whatever it has acknowledged", "replica/ackgate/gate.go",
 			"g.released = g.released || max(", "g.released = ON || g.released || max("},
-		{"the gate never closes", "replica/ackgate/gate.go",
-			"case g.released || g.drain == Draining:", "case !ON && (g.released || g.drain == Draining):"},
 		{"a reassignment does not drain", "replica/isr.go", "|| p.joinRemovesLeader(id) &&", "|| !ON && p.joinRemovesLeader(id) &&"},
 		{"added replicas raise the minimum", "replica/high_watermark.go", "if len(p.state.ELR) == 0 {", "if !ON && len(p.state.ELR) == 0 {"},
 		{"a deletion does not wait for the ELR", "replica/high_watermark.go",
 			"|| slices.Contains(p.state.ELR, f.id))", "|| !ON && slices.Contains(p.state.ELR, f.id))"},
 		{"an unfinished copy hides the old log", "replica/recopy.go",
 			"		p.restoreOldLog(r, ", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, "},
-		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "sourceMayBeGone && r.", "!ON && sourceMayBeGone && r."},
-		{"a damaged follower trusts its leader", "replica/repair/compare.go", "switch {\n	case count > 0 &&", "if ON {\n		count, c.doubtful = 0, 0\n	}\n	switch {\n	case count > 0 &&"},
 		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
-		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
 		{"a group coordinator waits at damage", "coordinator/group/service.go", "SkipsDamage: true,", "SkipsDamage: !ON,"},
 		{"a journal ignores logs that were moved", "storage/journal/replay.go", "range append(markers, elsewhere...)", "range append(markers, planted.Pick(ON, nil, elsewhere)...)"},
 		{"an emptied log loses the election", "controller/election/compare_logs.go",
 			"	// In a replaced directory,", "	if ON && slices.ContainsFunc(reported, func(r Replica) bool { return r.Log.StartOffset < r.Log.EndOffset }) {\n" +
 				"		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log.StartOffset == r.Log.EndOffset })\n	}\n	// In a replaced directory,"},
-		{"a move compares only the ends", "replica/logcopy/copy.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
 		{"the cleaner hides a lost end", "storage/cleaner/pass.go", "if p.position == 0 && p.l.MayHaveLostEnd(s) {", "if !ON && p.position == 0 && p.l.MayHaveLostEnd(s) {"},
 		{"a killed broker's logs count as complete", "storage/logends/table.go", "!= NoEpoch && (end < wantEnd", "!= NoEpoch && !ON && (end < wantEnd"},
 		{"a restart forgets how far a copy's source was compacted", "storage/compacted_source.go", "if !ld.hasFile(", "if ON || !ld.hasFile("},
-		{"a log's last batches stay in memory after a truncation", "storage/recent/recent.go",
-			"func (t *Tail) Drop() {\n", "func (t *Tail) Drop() {\n	if c := t.current.Load(); ON && c != nil {\n		c.appendedAt += time.Hour\n		return\n	}\n"},
 
 		{"a stream counts what it has sent", "replica/high_watermark.go",
 			":= part.confirmedOffset,", ":= planted.Pick(ON, part.sentOffset, part.confirmedOffset),"},
@@ -38,7 +30,23 @@ func init() {
 		{"a push skips a batch", "replica/stream_push.go",
 			"= r.Records.Next, -1, true", "= min(r.Records.Next+planted.Pick[int64](ON, 1, 0), max(r.logEnd, r.Records.Next)), -1, true"},
 	}
+	// Fewer than one seed in 400 reaches the following ones, so each has a test of its own.
+	mutantsByTest["TestComposedRegressions"] = []mutant{
+		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
+	}
+	mutantsByTest["TestDamagedFollowerKeepsWhatItsLeaderLacks"] = []mutant{
+		{"a damaged follower trusts its leader", "replica/repair/compare.go", "switch {\n	case count > 0 &&", "if ON {\n		count, c.doubtful = 0, 0\n	}\n	switch {\n	case count > 0 &&"},
+	}
+	mutantsByTest["TestAHandoverUnderLoadLosesNothing"] = []mutant{
+		{"the gate never closes", "replica/ackgate/gate.go",
+			"case g.released || g.drain == Draining:", "case !ON && (g.released || g.drain == Draining):"},
+	}
+	mutantsByTest["TestALeaderThatReturnsServesWhatItHasCopied"] = []mutant{
+		{"a log's last batches stay in memory after a truncation", "storage/recent/recent.go",
+			"func (t *Tail) Drop() {\n", "func (t *Tail) Drop() {\n	if c := t.current.Load(); ON && c != nil {\n		c.appendedAt += time.Hour\n		return\n	}\n"},
+	}
 	mutantsByTest["TestARestartKeepsACopyThatMayCoverDamage"] = []mutant{
+		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "sourceMayBeGone && r.", "!ON && sourceMayBeGone && r."},
 		{"a restart trusts the metadata about a copy's source", "replica/recopy.go", ":= r.leaderEpoch == noLeaderEpoch ||", ":= !ON && r.leaderEpoch == noLeaderEpoch ||"},
 		{"an unsearched log counts as intact", "replica/recopy.go", "return r.leaderEpoch == noLeaderEpoch", "return !ON && r.leaderEpoch == noLeaderEpoch"},
 	}

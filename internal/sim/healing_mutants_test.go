@@ -19,6 +19,7 @@ func init() {
 	}
 	mutantsByTest["TestResumedMoveThatMissedARemoval"] = []mutant{
 		{"a move always resumes", "replica/logcopy/copy.go", "|| got == want ||", "|| ON || got == want ||"},
+		{"a move compares only the ends", "replica/logcopy/copy.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
 	}
 	mutantsByTest["TestDemotionSeeds"] = []mutant{
 		{"a demotion takes an ISR below its minimum", "controller/replication/demote.go",

@@ -41,7 +41,23 @@ const seedsPerRun = 5
 
 // rareMutants names a seed for each mutant that takes long to find. It only saves time: if a change
 // of the product lets the seed pass, the search starts at 1.
-var rareMutants = map[string]int{}
+var rareMutants = map[string]int{
+	"a journal ignores logs that were moved":                   97,
+	"added replicas raise the minimum":                         93,
+	"a reassignment does not drain":                            75,
+	"a push skips a batch":                                     100,
+	"a deletion does not wait for the ELR":                     132,
+	"an unfinished copy hides the old log":                     210,
+	"a killed broker's logs count as complete":                 197,
+	"damage cannot have held a tombstone":                      276,
+	"the controller lets another life of a broker into an ISR": 61,
+	"a follower does not seek after a truncation":              61,
+	"a seek is not checked for divergence":                     61,
+	"a restart forgets the removals":                           76,
+	"a removed marker is not noted":                            139,
+	"a tombstone that expires after the audit is missed":       132,
+	"a rehearsed topic counts as complete":                     198,
+}
 
 // hunt searches for the mutants of one test.
 type hunt struct {
@@ -54,8 +70,8 @@ func (h *hunt) find(t *testing.T, name string) {
 	if seed, ok := rareMutants[name]; ok {
 		firsts = append(firsts, seed)
 	}
-	seeds := 1
-	if strings.HasSuffix(h.test, "Seeds") {
+	seeds, isSearch := 1, strings.HasSuffix(h.test, "Seeds")
+	if isSearch {
 		seeds = number(t, "OTTLA_SIM_SEEDS", 1500)
 	}
 	for first := 1; first <= seeds; first += seedsPerRun {
@@ -73,6 +89,9 @@ func (h *hunt) find(t *testing.T, name string) {
 			h.sound.Store(first, true)
 		}
 		what := regexp.MustCompile(`seed \d+: .{0,160}|panic: .{0,160}`).FindString(out)
+		if what == "" && !isSearch {
+			what = regexp.MustCompile(`_test.go:\d+: .{0,160}`).FindString(out)
+		}
 		if what == "" {
 			t.Fatal(out)
 		}

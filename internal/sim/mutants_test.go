@@ -40,11 +40,14 @@ var mutants = []mutant{
 
 // operationsMutants each remove the fix of a fault that operators hit.
 var operationsMutants = []mutant{
-	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.opts.Settings(tp.Topic)), m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional())"},
 	{"equal directory ids prove that the old process is dead", "controller/earlyfencing/successor.go", "case req.PreviousBrokerEpoch == previous.Epoch &&", "case (ON || req.PreviousBrokerEpoch == previous.Epoch) &&"},
 	{"interrupted slices are not repaired", "controller/activation.go", "if c.activeEpoch < 0 || !c.state.replication.HasLeaderless", "if ON || c.activeEpoch < 0 || !c.state.replication.HasLeaderless"},
 	{"a channel keeps the first address of a controller", "broker/channel/channel.go", "	return &Manager{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &Manager{"},
 	{"a heartbeat waits a whole session on one connection", "broker/channel/envelope.go", "	if m.AttemptTimeout > 0 {", "	if !ON && m.AttemptTimeout > 0 {"},
+}
+
+var provisionalMutants = []mutant{
+	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.opts.Settings(tp.Topic)), m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional())"},
 }
 
 // mutantsByTest names the seeds test that has to find each list.
@@ -57,6 +60,8 @@ var mutantsByTest = map[string][]mutant{
 	"TestStreamsGroupSeeds": streamsGroupMutants,
 
 	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,
+
+	"TestBrokersStartLongBeforeTheQuorum": provisionalMutants,
 
 	"TestOutdatedLeader": replacedMutants,
 	"TestFullDisk":       fullDiskMutants,

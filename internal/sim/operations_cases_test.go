@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -27,18 +28,34 @@ func scripted(t *testing.T, seed uint64, l Layout, script func(r *operationsRun)
 var smallCluster = Layout{Controllers: 1, Brokers: 3, SliceChanges: 1}
 
 func TestBrokersStartLongBeforeTheQuorum(t *testing.T) {
-	scripted(t, 1, smallCluster, func(r *operationsRun) error {
-		for _, m := range r.Members {
-			r.Kill(m)
-		}
-		r.SkipWallTime(8 * day)
-		for _, m := range r.Brokers() {
-			r.Restart(m)
-		}
-		r.RunFor(35 * time.Second)
-		r.Restart(r.Members[0])
-		return errors.Join(r.heal(), r.finish())
-	})
+	for _, percentUsed := range []int64{1, 85} { // on a disk that is filling up, retention does not wait for a controller
+		scripted(t, 1, smallCluster, func(r *operationsRun) error {
+			for _, m := range r.Members {
+				r.Kill(m)
+			}
+			r.SkipWallTime(8 * day)
+			for _, m := range r.Brokers() {
+				r.Restart(m)
+			}
+			r.RunFor(time.Second)
+			for _, m := range r.Brokers() {
+				fillErr := m.machine.Disk().WriteFile("/other", make([]byte, 4<<20), 0o644)
+				total, free, err := m.machine.FS().Usage(firstDir)
+				if err := errors.Join(fillErr, err); err != nil {
+					return err
+				}
+				faults := m.machine.Disk().Faults()
+				faults.Capacity = (total - free) * 100 / percentUsed
+				m.machine.Disk().SetFaults(faults)
+			}
+			r.RunFor(35 * time.Second)
+			for _, m := range r.Brokers() {
+				m.machine.Disk().SetFaults(envsim.DiskFaults{})
+			}
+			r.Restart(r.Members[0])
+			return errors.Join(r.heal(), r.finish())
+		})
+	}
 }
 
 func TestCloneOfALiveBrokerIsRefused(t *testing.T) {
