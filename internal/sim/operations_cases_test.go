@@ -28,8 +28,11 @@ func scripted(t *testing.T, seed uint64, l Layout, script func(r *operationsRun)
 var smallCluster = Layout{Controllers: 1, Brokers: 3, SliceChanges: 1}
 
 func TestBrokersStartLongBeforeTheQuorum(t *testing.T) {
-	for _, percentUsed := range []int64{1, 85} { // on a disk that is filling up, retention does not wait for a controller
-		scripted(t, 1, smallCluster, func(r *operationsRun) error {
+	// Without the deletion guard and on a disk that is filling up, only the provisional settings stop retention.
+	for _, percentUsed := range []int64{1, 85} {
+		l := smallCluster
+		l.Settings = []string{fmt.Sprint("ottla.deletion.guard.enable=", percentUsed == 1)}
+		scripted(t, 1, l, func(r *operationsRun) error {
 			for _, m := range r.Members {
 				r.Kill(m)
 			}
