@@ -33,6 +33,7 @@ func TestBrokersStartLongBeforeTheQuorum(t *testing.T) {
 		l := smallCluster
 		l.Settings = []string{fmt.Sprint("ottla.deletion.guard.enable=", percentUsed == 1)}
 		scripted(t, 1, l, func(r *operationsRun) error {
+			r.RunFor(10 * time.Second) // retention stays below the checkpoint of the high watermark
 			for _, m := range r.Members {
 				r.Kill(m)
 			}
