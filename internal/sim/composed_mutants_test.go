@@ -30,7 +30,7 @@ func init() {
 		{"a push skips a batch", "replica/stream_push.go",
 			"= r.Records.Next, -1, true", "= min(r.Records.Next+planted.Pick[int64](ON, 1, 0), max(r.logEnd, r.Records.Next)), -1, true"},
 	}
-	// Fewer than one seed in 400 reaches the following ones, so each has a test of its own.
+	// Few seeds reach the following ones, if any, so each has a test of its own.
 	mutantsByTest["TestComposedRegressions"] = []mutant{
 		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
 	}
