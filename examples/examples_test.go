@@ -6,8 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	_ "github.com/ottla-io/ottla/internal/cli" // what the scripts run: the test's result is kept only as long as it is the same
-	_ "github.com/ottla-io/ottla/internal/timeline"
+	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
 func TestLedger(t *testing.T) {
@@ -48,6 +47,7 @@ func TestTimeline(t *testing.T) {
 // prints runs a script and looks for lines in what it prints.
 func prints(t *testing.T, script string, lines ...string) {
 	t.Helper()
+	trackSources(t)
 	out, err := exec.Command("bash", script).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -63,6 +63,7 @@ func prints(t *testing.T, script string, lines ...string) {
 // is looked at every eighth of it; a busy machine adds to that.
 func TestFencing(t *testing.T) {
 	t.Parallel()
+	trackSources(t)
 	out, err := exec.Command("bash", "04-fencing/run.sh").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -78,5 +79,13 @@ func TestFencing(t *testing.T) {
 		if n, _ := strconv.Atoi(string(seconds)); n < 6 || n > 15 {
 			t.Errorf("fenced after %d s:\n%s", n, out)
 		}
+	}
+}
+
+// trackSources keeps go test from reusing a result after a change to the scripts or to what they build.
+func trackSources(t *testing.T) {
+	t.Helper()
+	if err := servertest.TrackSources(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -79,6 +79,7 @@ func readTour(text string) (steps []step) {
 // installOttla puts into dir what the tour calls ./ottla. It listens on free ports instead of 9092 and 9093.
 func installOttla(t *testing.T, dir string) {
 	t.Helper()
+	trackSources(t)
 	binary := filepath.Join(dir, "binary")
 	if out, err := exec.Command("go", "build", "-o", binary, "../cmd/ottla").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

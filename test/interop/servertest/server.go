@@ -135,6 +135,9 @@ func (c *Cluster) FormatByKafka(t testing.TB) {
 var built string
 
 var buildOnce = sync.OnceValues(func() (string, error) {
+	if err := TrackSources(); err != nil {
+		return "", err
+	}
 	dir, err := os.MkdirTemp("", "ottla-interop")
 	if err != nil {
 		return "", err
