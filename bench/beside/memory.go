@@ -24,8 +24,7 @@ func NewWarmMemory(megabytes int) *WarmMemory {
 	if err != nil {
 		return &WarmMemory{}
 	}
-	_ = unix.Madvise(all, unix.MADV_HUGEPAGE)
-	_ = unix.Madvise(all, unix.MADV_POPULATE_WRITE)
+	populate(all)
 	w := &WarmMemory{all: all}
 	w.Release(headStart)
 	return w

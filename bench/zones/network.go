@@ -25,6 +25,10 @@ const (
 	mtu      = 9000
 )
 
+// routerVariable makes any program that imports this package the router. The router is a process
+// of its own, so that the GC and the goroutines of a load generator do not delay packets.
+const routerVariable = "OTTLA_ZONES_ROUTER"
+
 // Link describes the path between any two hosts. Processes on one host talk over loopback.
 type Link struct {
 	RoundTrip time.Duration
@@ -173,7 +177,7 @@ func (n *Network) Close() {
 func newHost(ip string) (*Host, error) {
 	h := &Host{IP: ip}
 	err := onOwnThread(func() (err error) {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		if err := createNamespace(); err != nil {
 			return fmt.Errorf("create a network namespace (root is needed): %w", err)
 		}
 		h.namespace, err = os.Open("/proc/thread-self/ns/net")
@@ -194,7 +198,7 @@ func (h *Host) Prefix() []string { return []string{"nsenter", "--net=" + h.path(
 // stay on the host. Goroutines that it starts do not run there.
 func (h *Host) Do(f func() error) error {
 	return onOwnThread(func() error {
-		if err := unix.Setns(int(h.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := h.enterNamespace(); err != nil {
 			return fmt.Errorf("enter the namespace of %s: %w", h.IP, err)
 		}
 		return f()

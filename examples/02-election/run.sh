@@ -5,12 +5,13 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=$(mktemp -d)
-declare -A process
+process=()
 cleanup() { for p in "${process[@]}"; do kill -9 "$p" 2>/dev/null || true; done; rm -rf "$work"; }
 trap cleanup EXIT
 
 say() { printf '\n## %s\n' "$*"; }
 port() { while :; do local p=$((20000 + RANDOM % 12000)); (exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }; done; }
+now() { date '+%H:%M:%S.%3N' | sed 's/\.%*3N$//'; } # the date of macOS has no milliseconds
 
 if [ "${1:-ottla}" = kafka ]; then
   : "${KAFKA_LIBS:?is not set: export KAFKA_LIBS=\$(test/interop/libs.sh)}"
@@ -35,7 +36,7 @@ fi
 start() { "${server[@]}" "$work/$1.properties" >"$work/$1.log" 2>&1 & process[$1]=$!; disown; }
 
 broker="127.0.0.1:$(port)" voters='' bootstrap=''
-declare -A address
+address=()
 for id in 101 102 103; do
   address[$id]="127.0.0.1:$(port)"
   voters+="${voters:+,}$id@${address[$id]}:AAAAAAAAAAAAAAAAAA${id}A"
@@ -67,13 +68,13 @@ quorum --bootstrap-server "$broker" describe --status
 leader=$(quorum --bootstrap-server "$broker" describe --status | awk '/^LeaderId/ { print $2 }')
 
 say "kill -9 the leader, $leader"
-declare -A before
+before=()
 for id in 101 102 103; do before[$id]=$(wc -l <"$work/$id.log"); done
 kill -9 "${process[$leader]}"
-killed=$(date '+%H:%M:%S.%3N')
+killed=$(now)
 echo "killed at $killed"
 topics --bootstrap-server "$broker" --create --topic after
-echo "two of three made a topic by $(date '+%H:%M:%S.%3N')"
+echo "two of three made a topic by $(now)"
 
 for id in 101 102 103; do
   [ $id != "$leader" ] || continue

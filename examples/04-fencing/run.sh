@@ -5,13 +5,13 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=$(mktemp -d)
-declare -A pid
+pid=()
 cleanup() { [ ${#pid[@]} = 0 ] || { kill -9 "${pid[@]}"; wait; } 2>/dev/null || true; rm -rf "$work"; }
 trap cleanup EXIT
 
 say() { printf '\n## %s\n' "$*"; }
 port() { while :; do local p=$((20000 + RANDOM % 12000)); (exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }; done; }
-now() { date +%s%3N; }
+now() { date +%s%3N | sed 's/%*3N$/000/'; } # the date of macOS has no milliseconds
 
 ottla="$work/ottla"
 (cd "$here/../.." && go build -o "$ottla" ./cmd/ottla)
@@ -34,11 +34,11 @@ ledger() {
 end() { ledger 0 | sed -nE '$ s/.*offset ([0-9]+) .*/\1/p'; }
 # isr_is waits until the partition has such an in-sync set, in any order.
 isr_is() {
-  until [ "$(topics --describe --topic orders | sed -nE 's/.*Isr: ([0-9,]*).*/\1/p' | tr , '\n' | sort | paste -sd,)" = "$1" ]; do sleep 0.5; done
+  until [ "$(topics --describe --topic orders | sed -nE 's/.*Isr: ([0-9,]*).*/\1/p' | tr , '\n' | sort | paste -sd, -)" = "$1" ]; do sleep 0.5; done
 }
 
 controller=127.0.0.1:$(port)
-declare -A broker
+broker=()
 for id in 100 1 2 3; do
   if [ $id = 100 ]; then
     listener=CONTROLLER://$controller role=controller founders=--standalone

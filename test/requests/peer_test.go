@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -185,6 +186,9 @@ func text(s string) *string { return &s }
 // proc is a number of /proc/PID/status, kilobytes or a count.
 func (n *node) proc(name string) int {
 	n.t.Helper()
+	if runtime.GOOS != "linux" {
+		n.t.Skipf("reading %s of the server needs /proc of Linux", name)
+	}
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {
 		n.t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"runtime"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -12,6 +13,9 @@ import (
 
 // A name is looked up at each dial: a node that came back with another address is found.
 func TestNamesAreResolvedAgain(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has the loopback address 127.0.0.2 by default")
+	}
 	e := New(Options{})
 	accepted := make(chan string, 1)
 	port := "0"

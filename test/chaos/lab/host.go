@@ -2,8 +2,6 @@ package lab
 
 import (
 	"fmt"
-	"os"
-	"syscall"
 )
 
 const (
@@ -65,15 +63,4 @@ func (h *Host) Limit(megabits int, to ...*Host) error {
 		lines = append(lines, fmt.Sprintf(tc+"parent 1: protocol ip u32 match ip dst %s flowid 1:1", "filter", other.IP))
 	}
 	return run(lines...)
-}
-
-// Disk puts an empty disk of a fixed size on a folder, which it makes. Remove takes it away.
-func Disk(folder string, megabytes int) (remove func() error, err error) {
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return nil, err
-	}
-	if err := syscall.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("size=%dm", megabytes)); err != nil {
-		return nil, fmt.Errorf("mount a disk on %s: %w", folder, err)
-	}
-	return func() error { return syscall.Unmount(folder, syscall.MNT_DETACH) }, nil
 }

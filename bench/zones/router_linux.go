@@ -15,10 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// routerVariable makes any program that imports this package the router. The router is a process
-// of its own, so that the GC and the goroutines of a load generator do not delay packets.
-const routerVariable = "OTTLA_ZONES_ROUTER"
-
 func init() {
 	if os.Getenv(routerVariable) == "" {
 		return
