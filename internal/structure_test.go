@@ -178,6 +178,7 @@ cli/admin, controller/placement, protocol, registration < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
+cli/dump < cli/console;
 cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
 broker/lifecycle, config, metadata < strimzi;
 cli/nodes, cluster, strimzi < cli/serve < cli/migrate < cli;

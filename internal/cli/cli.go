@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,9 +19,18 @@ import (
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
 // 0 for success, 1 for everything else, as Kafka's tools do.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	ctx, stop := watchSignals(len(args) > 1 && args[1] == "rebalance")
+	ctx, stop := watchSignals(needsCleanup(args))
 	defer stop()
 	return run(ctx, args, stdin, stdout, stderr)
+}
+
+// needsCleanup reports whether the tool has throttles to remove or a group to leave before it exits.
+func needsCleanup(args []string) bool {
+	tool := kafkaTool(args[0])
+	if tool == "" && len(args) > 1 {
+		tool = args[1]
+	}
+	return slices.Contains([]string{"rebalance", "console-consumer", "console-share-consumer", "consumer-perf-test"}, tool)
 }
 
 // echoDelay is how long after the first signal further ones count as its copies. timeout(1) and sudo pass

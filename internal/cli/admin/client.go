@@ -28,9 +28,6 @@ const DefaultBootstrap = "localhost:9092"
 // quiet is how long a tool with time enough tries before it says so: a node may take as long to start.
 const quiet = time.Second
 
-// defaultAPITimeout is how long a tool tries, default.api.timeout.ms of Kafka's admin client.
-const defaultAPITimeout = time.Minute
-
 // Flags adds --bootstrap-server and --command-config to a tool.
 func Flags(cmd *cobra.Command) {
 	cmd.Flags().String("bootstrap-server", "", "a broker of the cluster, as `host:port[,host:port]`"+
@@ -102,6 +99,7 @@ func readProperties(file string, resolve bool) (map[string]string, error) {
 		return nil, err
 	}
 	entries, problems := config.ParseProperties(file, data)
+	problems = append(problems, misplacedSecrets(entries)...)
 	if resolve && len(problems) == 0 {
 		entries, problems = config.Resolve(entries)
 	}
@@ -125,35 +123,14 @@ func RenamedConfig(s *command.Streams, cmd *cobra.Command, old string) string {
 	return file
 }
 
-// Options are the options that all tools share, from a client's properties.
+// Options are the options of an admin client, from its properties.
 func Options(seeds []string, props map[string]string) ([]kgo.Opt, error) {
-	login, err := loginOptions(props)
-	if err != nil {
-		return nil, err
-	}
-	opts := []kgo.Opt{
-		kgo.SeedBrokers(seeds...),
-		kgo.SoftwareNameAndVersion("ottla", command.OttlaVersion()),
-		kgo.DisableClientMetrics(),
-		kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.RetryBackoffFn(func(tries int) time.Duration {
-			return min(50*time.Millisecond<<min(tries, 5), time.Second)
-		}),
-	}
-	if id := props["client.id"]; id != "" {
-		opts = append(opts, kgo.ClientID(id))
-	} else {
-		opts = append(opts, kgo.ClientID("ottla"))
-	}
-	return append(opts, login...), nil
+	return NewSettings(AdminClient, props, nil).Options(seeds)
 }
 
 // Patience is default.api.timeout.ms.
 func Patience(props map[string]string) time.Duration {
-	if ms, err := strconv.Atoi(props["default.api.timeout.ms"]); err == nil && ms >= 0 {
-		return time.Duration(ms) * time.Millisecond
-	}
-	return defaultAPITimeout
+	return NewSettings(AdminClient, props, nil).Millis("default.api.timeout.ms")
 }
 
 // Client asks the brokers it was given, one after the other, until one answers. It needs no metadata of its own:

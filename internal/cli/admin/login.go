@@ -21,19 +21,20 @@ import (
 )
 
 // loginOptions translates security.protocol and the ssl.* and sasl.* properties of a Java client.
-func loginOptions(props map[string]string) (opts []kgo.Opt, err error) {
+func loginOptions(props map[string]string, dialTimeout time.Duration) (opts []kgo.Opt, err error) {
 	v := config.ClientView(props)
+	withTLS := func(v config.View) (kgo.Opt, error) { return tlsOption(v, dialTimeout) }
 	var layers []func(config.View) (kgo.Opt, error)
-	switch protocol := strings.ToUpper(v.String("security.protocol")); protocol {
+	switch strings.ToUpper(v.String("security.protocol")) {
 	case "", config.Plaintext:
 	case config.SSL:
-		layers = append(layers, tlsOption)
+		layers = append(layers, withTLS)
 	case config.SASLPlaintext:
 		layers = append(layers, saslOption)
 	case config.SASLSSL:
-		layers = append(layers, tlsOption, saslOption)
+		layers = append(layers, withTLS, saslOption)
 	default:
-		return nil, fmt.Errorf("security.protocol is %s: it must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+		return nil, errors.New("security.protocol is invalid; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 	}
 	for _, layer := range layers {
 		opt, err := layer(v)
@@ -45,10 +46,10 @@ func loginOptions(props map[string]string) (opts []kgo.Opt, err error) {
 	return opts, nil
 }
 
-func tlsOption(v config.View) (kgo.Opt, error) {
+func tlsOption(v config.View, dialTimeout time.Duration) (kgo.Opt, error) {
 	store, err := certs.Open(v, slog.Default())
 	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 10 * time.Second}, Config: store.Client(hostOf(addr))}
+		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: store.Client(hostOf(addr))}
 		return d.DialContext(ctx, network, addr)
 	}), err
 }
@@ -61,7 +62,7 @@ func saslOption(v config.View) (kgo.Opt, error) {
 	}
 	client, err := sasl.NewClient(sasl.Options{Mechanism: name, Settings: v, Modules: modules, Log: slog.Default(), CheckAWSHost: sasl.AnyHost})
 	if err != nil {
-		return nil, fmt.Errorf("sasl.mechanism %s: %w", name, err)
+		return nil, fmt.Errorf("sasl.mechanism: %w", err)
 	}
 	return kgo.SASL(mechanism{name, client}), nil
 }
@@ -107,8 +108,8 @@ func Rejected(err error) bool {
 
 // CheckLogin returns the error if a broker rejects a client's TLS or SASL. Producers and consumers
 // would retry that for ever.
-func CheckLogin(ctx context.Context, client *kgo.Client, props map[string]string) error {
-	if strings.EqualFold(cmp.Or(props["security.protocol"], config.Plaintext), config.Plaintext) {
+func (s *Settings) CheckLogin(ctx context.Context, client *kgo.Client) error {
+	if strings.EqualFold(cmp.Or(s.String("security.protocol"), config.Plaintext), config.Plaintext) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -35,14 +36,14 @@ func Dial(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Client,
 
 // DialWith is dial with the client's properties in another file, or in none.
 func DialWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, file string) (*Client, error) {
-	props, err := ReadProperties(file)
+	servers, _ := Bootstrap(s, cmd)
+	props, err := ReadClientFile(s.Err, file, cmp.Or(command.Text(cmd, "bootstrap-controller"), servers))
 	if err != nil {
 		return nil, err
 	}
 	if controllers := command.Text(cmd, "bootstrap-controller"); controllers != "" {
 		return DialController(ctx, s, controllers, props)
 	}
-	servers, _ := Bootstrap(s, cmd)
 	return New(s, servers, props)
 }
 

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -40,19 +39,5 @@ func (o *Outage) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 	case !o.told && o.now().Sub(o.since) >= quiet:
 		o.told = true
 		fmt.Fprintf(o.w, "%s: %v; still trying\n", net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)
-	}
-}
-
-// AwaitBroker waits until one of the brokers that a client was given answers, ctx ends, or the patience is over: what comes then
-// says so itself.
-func AwaitBroker(ctx context.Context, client *kgo.Client, patience time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for tries := 0; client.Ping(ctx) != nil; tries++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(min(20*time.Millisecond<<min(tries, 6), time.Second)):
-		}
 	}
 }

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"context"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -36,25 +34,5 @@ func TestOutage(t *testing.T) {
 		if got := strings.Count(out.String(), "[::1]:9092: connection refused; still trying\n"); got != step.lines || strings.Count(out.String(), "\n") != got {
 			t.Fatalf("after %v: %q, want %d lines", now.Sub(time.Unix(0, 0)), out.String(), step.lines)
 		}
-	}
-}
-
-// TestAwaitBroker: one refusal is no reason to give up, the end of the context is.
-func TestAwaitBroker(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	dials := 0
-	client, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:9092"), kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
-		if dials++; dials == 5 {
-			cancel()
-		}
-		return nil, errors.New("connection refused")
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	AwaitBroker(ctx, client, time.Hour)
-	if dials < 5 {
-		t.Errorf("gave up after %d attempts", dials)
 	}
 }

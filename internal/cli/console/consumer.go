@@ -1,12 +1,10 @@
 package console
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -14,11 +12,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/dump"
 )
 
 const formatterPackage = "org.apache.kafka.tools.consumer."
@@ -51,8 +49,8 @@ only new records are printed. Stop with ctrl-C.`,
 	f.String("isolation-level", "read_uncommitted", "the isolation `level`; "+
 		"read_committed omits records of open and aborted transactions")
 	f.String("formatter", formatterPackage+"DefaultMessageFormatter",
-		"the `class` that prints records: DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter of "+
-			strings.TrimSuffix(formatterPackage, "."))
+		"the `class` that prints records, of "+strings.TrimSuffix(formatterPackage, ".")+": DefaultMessageFormatter, "+
+			"LoggingMessageFormatter, NoOpMessageFormatter, or one for an internal topic, such as OffsetsMessageFormatter")
 	f.String("formatter-config", "", "a properties `file` for the formatter")
 	f.StringArray("formatter-property", nil, "how records are printed, `key=value`; may be repeated:\n"+
 		"  print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value: true or false\n"+
@@ -78,19 +76,18 @@ only new records are printed. Stop with ctrl-C.`,
 // consumeJob is what the flags of one run ask for.
 type consumeJob struct {
 	seeds       []string
-	props       map[string]string
+	settings    *admin.Settings
 	topic       string
 	include     string
 	partition   int32      // -1: all
 	offset      kgo.Offset // where to begin
-	reset       kgo.Offset // where to go on when the position is not in the log
-	group       string
-	maxMessages int64 // -1: no end
+	maxMessages int64      // -1: no end
 	timeout     time.Duration
 	skipErrors  bool
 	print       func(w io.Writer, r *kgo.Record) error
 
-	told map[string]bool // errors that were printed
+	count int64           // of processed records
+	told  map[string]bool // errors that were printed
 }
 
 func consoleConsumer(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -102,6 +99,7 @@ func consoleConsumer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if err != nil {
 		return err
 	}
+	job.settings.WarnIgnored(s.Err, job.seeds)
 	if job.maxMessages, err = limit(cmd, "max-messages"); err != nil {
 		fmt.Fprintln(s.Err, "Processed a total of 0 messages")
 		return err
@@ -155,33 +153,11 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 	if job.seeds, err = admin.ParseBootstrap(bootstrap); err != nil {
 		return nil, err
 	}
-	if job.props, err = joined(cmd, []string{"consumer.config", "command-config"}, nil); err != nil {
+	if job.settings, err = consumerSettings(cmd); err != nil {
 		return nil, err
 	}
-	pairs, err := joined(cmd, nil, []string{"consumer-property", "command-property"})
-	if err != nil {
+	if job.offset, err = startOffset(cmd, job.settings); err != nil {
 		return nil, err
-	}
-	if job.group, err = consumerGroup(cmd, job.props["group.id"], pairs["group.id"]); err != nil {
-		return nil, err
-	}
-	maps.Copy(job.props, pairs)
-	if reset := job.props["auto.offset.reset"]; reset != "" && reset != "earliest" && command.Given(cmd, "from-beginning") {
-		fmt.Fprintf(s.Err, "--from-beginning contradicts auto.offset.reset=%s; remove one of them\n", reset)
-		return nil, command.Exit(1)
-	}
-	if command.Given(cmd, "from-beginning") {
-		job.props["auto.offset.reset"] = "earliest"
-	}
-	if level := flag("isolation-level"); command.Given(cmd, "isolation-level") || job.props["isolation.level"] == "" {
-		job.props["isolation.level"] = level
-	}
-	if job.offset, err = startOffset(cmd, job.props["auto.offset.reset"]); err != nil {
-		return nil, err
-	}
-	job.reset = kgo.NewOffset().AtEnd()
-	if job.props["auto.offset.reset"] == "earliest" {
-		job.reset = kgo.NewOffset().AtStart()
 	}
 	if ms, err := limit(cmd, "timeout-ms"); err != nil {
 		return nil, err
@@ -189,8 +165,35 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 		job.timeout = time.Duration(ms) * time.Millisecond
 	}
 	job.skipErrors = command.Given(cmd, "skip-message-on-error")
-	job.print, err = recordPrinter(cmd)
+	job.print, err = recordPrinter(s, cmd)
 	return job, err
+}
+
+func consumerSettings(cmd *cobra.Command) (*admin.Settings, error) {
+	props, err := readProperties(cmd, []string{"consumer.config", "command-config"}, []string{"consumer-property", "command-property"})
+	if err != nil {
+		return nil, err
+	}
+	group, err := consumerGroup(cmd, props.file["group.id"], props.pairs["group.id"])
+	if err != nil {
+		return nil, err
+	}
+	settings := admin.NewSettings(admin.StandaloneConsumer, props.file, props.pairs)
+	if group != "" {
+		settings = admin.NewSettings(admin.GroupConsumer, props.file, props.pairs)
+		settings.Set("group.id", group)
+	}
+	settings.SetDefault("client.id", "console-consumer")
+	if command.Given(cmd, "from-beginning") {
+		settings.SetDefault("auto.offset.reset", "earliest")
+		if !settings.Is("auto.offset.reset", "earliest") {
+			return nil, errors.New("--from-beginning contradicts auto.offset.reset; remove one of them")
+		}
+	}
+	if command.Given(cmd, "isolation-level") {
+		settings.Set("isolation.level", command.Text(cmd, "isolation-level"))
+	}
+	return settings, nil
 }
 
 // consumerGroup is the group that flag, file and properties agree on.
@@ -202,11 +205,9 @@ func consumerGroup(cmd *cobra.Command, fromFile, fromPair string) (string, error
 			ids = append(ids, id)
 		}
 	}
-	slices.Sort(ids)
 	switch {
 	case len(ids) > 1:
-		return "", command.Usagef("--group and the group.id settings disagree ('%s'); give one group id",
-			strings.Join(ids, "', '"))
+		return "", command.Usage("--group and the group.id settings disagree; give one group id")
 	case len(ids) == 1 && command.Given(cmd, "partition"):
 		return "", command.Usage("--group cannot be combined with --partition")
 	case len(ids) == 1:
@@ -215,16 +216,10 @@ func consumerGroup(cmd *cobra.Command, fromFile, fromPair string) (string, error
 	return "", nil
 }
 
-func startOffset(cmd *cobra.Command, reset string) (kgo.Offset, error) {
+func startOffset(cmd *cobra.Command, settings *admin.Settings) (kgo.Offset, error) {
 	text := command.Text(cmd, "offset")
 	if !command.Given(cmd, "offset") {
-		switch reset {
-		case "earliest":
-			return kgo.NewOffset().AtStart(), nil
-		case "", "latest":
-			return kgo.NewOffset().AtEnd(), nil
-		}
-		return kgo.Offset{}, fmt.Errorf("auto.offset.reset: value '%s' is invalid; use earliest or latest", reset)
+		return settings.ResetOffset(), nil
 	}
 	switch strings.ToLower(text) {
 	case "earliest":
@@ -241,55 +236,41 @@ func startOffset(cmd *cobra.Command, reset string) (kgo.Offset, error) {
 }
 
 // recordPrinter is the formatter that --formatter and its properties choose.
-func recordPrinter(cmd *cobra.Command) (func(io.Writer, *kgo.Record) error, error) {
-	props, err := joined(cmd, []string{"formatter-config"}, nil)
+func recordPrinter(s *command.Streams, cmd *cobra.Command) (func(io.Writer, *kgo.Record) error, error) {
+	props, err := readProperties(cmd, []string{"formatter-config"}, []string{"property", "formatter-property"})
 	if err != nil {
 		return nil, err
 	}
 	for flag, key := range map[string]string{"key-deserializer": "key.deserializer", "value-deserializer": "value.deserializer"} {
 		if class := command.Text(cmd, flag); class != "" {
-			props[key] = class
+			props.file[key] = class
 		}
 	}
-	pairs, err := joined(cmd, nil, []string{"property", "formatter-property"})
-	if err != nil {
-		return nil, err
-	}
-	for k, v := range pairs {
-		props[k] = v
-	}
 	class := command.Text(cmd, "formatter")
-	switch strings.TrimPrefix(class, formatterPackage) {
-	case "NoOpMessageFormatter":
-		return func(io.Writer, *kgo.Record) error { return nil }, nil
-	case "DefaultMessageFormatter", "LoggingMessageFormatter":
-		f, err := newRecordFormat(props)
+	name := strings.TrimPrefix(class, formatterPackage)
+	if name == "DefaultMessageFormatter" || name == "LoggingMessageFormatter" {
+		f, err := newRecordFormat(props.merge(s.Err, "formatter properties", formatterProperties))
 		if err != nil {
 			return nil, command.Usage(err.Error())
 		}
 		return f.write, nil
 	}
-	return nil, command.Usage(class)
+	props.merge(s.Err, "formatter properties", nil) // the other formatters have none
+	if name == "NoOpMessageFormatter" {
+		return func(io.Writer, *kgo.Record) error { return nil }, nil
+	}
+	if f, ok := dump.Formatters[name]; ok {
+		return func(w io.Writer, r *kgo.Record) error { return f.Print(w, r.Key, r.Value) }, nil
+	}
+	return nil, command.Usagef("formatter %s is unknown, and Ottla cannot load Java classes", class)
 }
 
 // options are those of the client.
 func (j *consumeJob) options() ([]kgo.Opt, error) {
-	if j.props["client.id"] == "" {
-		j.props["client.id"] = "console-consumer"
-	}
-	opts, err := admin.Options(j.seeds, j.props)
+	opts, err := j.settings.Options(j.seeds)
 	if err != nil {
 		return nil, err
 	}
-	switch level := j.props["isolation.level"]; level {
-	case "read_committed":
-		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	case "read_uncommitted":
-	default:
-		return nil, fmt.Errorf("isolation.level: value '%s' is invalid; use read_committed or read_uncommitted", level)
-	}
-	opts = append(opts, kgo.FetchMaxWait(500*time.Millisecond), kgo.AllowAutoTopicCreation(),
-		kgo.ConsumeStartOffset(j.offset), kgo.ConsumeResetOffset(j.reset))
 	switch {
 	case j.partition >= 0:
 		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{j.topic: {j.partition: j.offset}}))
@@ -301,126 +282,11 @@ func (j *consumeJob) options() ([]kgo.Opt, error) {
 		}
 		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(`^(?:`+j.include+`)$`))
 	}
-	if j.group != "" {
-		// Only what was printed is committed: the rest goes to the next run.
-		opts = append(opts, kgo.ConsumerGroup(j.group), kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll())
+	if j.inGroup() {
+		// The commit must pass transaction markers, or the group would keep a lag.
+		opts = append(opts, kgo.BlockRebalanceOnPoll(), kgo.KeepControlRecords())
 	}
 	return opts, nil
 }
 
-// run prints records until a limit is reached, the output is gone, or ctx ends.
-func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt) (err error) {
-	count := int64(0)
-	defer func() { fmt.Fprintf(s.Err, "Processed a total of %d messages\n", count) }()
-	if j.maxMessages == 0 {
-		return nil
-	}
-	client, err := kgo.NewClient(append(opts, admin.ReadOldLZ4(), kgo.WithHooks(admin.NewOutage(s.Err)))...)
-	if err != nil {
-		return err
-	}
-	if err := admin.CheckLogin(ctx, client, j.props); err != nil {
-		client.Close()
-		return err
-	}
-	defer func() {
-		if j.group != "" && j.props["enable.auto.commit"] != "false" {
-			commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-			if cerr := client.CommitMarkedOffsets(commit); cerr != nil && err == nil {
-				fmt.Fprintf(s.Err, "commit offsets of group %s: %v\n", j.group, cerr)
-			}
-			cancel()
-		}
-		client.CloseAllowingRebalance()
-	}()
-	out := bufio.NewWriterSize(s.Out, 1<<16)
-	for {
-		fetches, err := j.poll(ctx, s, client)
-		switch {
-		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-			fmt.Fprintf(s.Err, "no record arrived within %v; stopping\n", j.timeout)
-			return nil
-		case err != nil && ctx.Err() == nil: // an exit code of 0 then, as Kafka's
-			fmt.Fprintf(s.Err, "the consumer stopped: %v\n", err)
-			return nil
-		case err != nil:
-			return nil
-		}
-		for iter := fetches.RecordIter(); !iter.Done(); {
-			rec := iter.Next()
-			count++
-			if err := j.print(out, rec); err != nil {
-				if !j.skipErrors {
-					out.Flush()
-					return err
-				}
-				fmt.Fprintf(s.Err, "%s-%d offset %d: %v, skipping\n", rec.Topic, rec.Partition, rec.Offset, err)
-			}
-			client.MarkCommitRecords(rec)
-			if count == j.maxMessages {
-				break
-			}
-		}
-		if out.Flush() != nil {
-			fmt.Fprintln(s.Err, "the consumer stopped: standard output is closed or cannot be written")
-			return nil
-		}
-		if count == j.maxMessages {
-			return nil
-		}
-		if err := unreadableBatch(fetches); err != nil { // after the records before it were printed
-			fmt.Fprintf(s.Err, "the consumer stopped: %v\n", err)
-			return nil
-		}
-		client.AllowRebalance()
-	}
-}
-
-// poll waits for records, at most for the job's timeout. Errors that may pass are told once and waited for, all others
-// are returned.
-func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.Client) (kgo.Fetches, error) {
-	if j.timeout != math.MaxInt64 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, j.timeout)
-		defer cancel()
-	}
-	for {
-		fetches := client.PollFetches(ctx)
-		if fetches.NumRecords() > 0 || unreadableBatch(fetches) != nil {
-			return fetches, nil
-		}
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		for _, fe := range fetches.Errors() {
-			if final(fe.Err) {
-				return nil, produceError(fe.Err)
-			}
-			j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(fe.Err)))
-		}
-		client.AllowRebalance()
-	}
-}
-
-// hopeless are the answers that stay the same however often one asks. Others that kerr calls not retriable belong to
-// rebalances, after which a group goes on.
-var hopeless = []*kerr.Error{
-	kerr.InvalidTopicException, kerr.InvalidGroupID, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
-	kerr.FencedInstanceID, kerr.InconsistentGroupProtocol, kerr.GroupMaxSizeReached, kerr.UnsupportedVersion,
-}
-
-// final says whether it helps nothing to ask again.
-func final(err error) bool {
-	return slices.ContainsFunc(hopeless, func(e *kerr.Error) bool { return errors.Is(err, e) })
-}
-
-// tell prints a line that was not printed before.
-func (j *consumeJob) tell(s *command.Streams, line string) {
-	if j.told == nil {
-		j.told = map[string]bool{}
-	}
-	if !j.told[line] {
-		j.told[line] = true
-		fmt.Fprintln(s.Err, line)
-	}
-}
+func (j *consumeJob) inGroup() bool { return j.settings.String("group.id") != "" }

@@ -25,6 +25,11 @@ type lineReader struct {
 	skipLF                                      bool
 }
 
+var readerProperties = []string{
+	"parse.key", "parse.headers", "ignore.error", "null.marker",
+	"key.separator", "headers.delimiter", "headers.separator", "headers.key.separator",
+}
+
 // newLineReader reads the properties of Kafka's LineMessageReader.
 func newLineReader(topic string, props map[string]string, in io.Reader) (*lineReader, error) {
 	r := &lineReader{topic: topic, keySeparator: "\t", headersDelimiter: "\t", headersSep: ",", headersKeySep: ":",

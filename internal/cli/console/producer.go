@@ -1,13 +1,13 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"strconv"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +26,8 @@ func NewConsoleProducer(s *command.Streams) *cobra.Command {
 		Use:   "console-producer --topic NAME [flags]",
 		Short: "Write lines of text to a topic",
 		Long: `Read lines from standard input and write each of them to a topic as one record, as
-kafka-console-producer.sh does. At a terminal, type lines after the prompt and end with ctrl-D.`,
+kafka-console-producer.sh does. At a terminal, type lines after the prompt and end with ctrl-D.
+If records are lost, the last line on standard error has their count; the exit code is 1 only with --sync.`,
 		Example: `  echo hello | ottla console-producer --topic greetings
   ottla console-producer --topic prices --reader-property parse.key=true --reader-property key.separator=: < prices.txt`,
 		Annotations: command.ReadAs(command.JoptSimple),
@@ -40,14 +41,15 @@ kafka-console-producer.sh does. At a terminal, type lines after the prompt and e
 	f.String("compression-codec", "", "the `codec`: none, gzip, snappy, lz4 or zstd; without a value gzip")
 	command.Optional(cmd, "compression-codec", "gzip")
 	f.Int32("batch-size", 16384, "the maximum size of a batch in `bytes`")
-	f.Int32("message-send-max-retries", 3, "the `number` of retries after a retriable error")
+	f.Int32("message-send-max-retries", 3, "the `number` of retries while a partition has too few in-sync replicas;\n"+
+		"an unavailable leader is retried until delivery.timeout.ms")
 	f.Int64("retry-backoff-ms", 100, "`milliseconds` to wait before a retry")
 	f.Int64("timeout", 1000, "`milliseconds` that a record may linger for its batch to fill;\nwithout this flag, only a few")
 	f.String("request-required-acks", "-1", "the `replicas` that must acknowledge a record: -1 or all for the ISR, 1 for "+
 		"the leader, 0 for none")
 	f.Int32("request-timeout-ms", 1500, "`milliseconds` that the broker may take to respond")
 	f.Int64("metadata-expiry-ms", 300000, "`milliseconds` after which metadata is refreshed")
-	f.Int64("max-block-ms", 60000, "`milliseconds` to wait for a topic to exist, or for memory")
+	f.Int64("max-block-ms", 60000, "`milliseconds` to wait for a topic to exist")
 	f.Int64("max-memory-bytes", 33554432, "`bytes` of records that may wait to be sent")
 	f.Int32("max-partition-memory-bytes", 16384, "deprecated: use --batch-size")
 	f.Int32("socket-buffer-size", 102400, "has no effect: the kernel chooses the `bytes` of the send buffer")
@@ -90,20 +92,31 @@ func renamedFlags(s *command.Streams, cmd *cobra.Command, oldFirst bool, warning
 	return nil
 }
 
-// joined are the properties of a file flag, under those of a key=value flag; each may have an old name.
-func joined(cmd *cobra.Command, fileFlags, pairFlags []string) (map[string]string, error) {
-	props := map[string]string{}
+// properties are the values of a file flag and of a key=value flag.
+type properties struct{ file, pairs map[string]string }
+
+// readProperties reads both kinds of flag, each of which may have an old name.
+func readProperties(cmd *cobra.Command, fileFlags, pairFlags []string) (properties, error) {
+	p := properties{map[string]string{}, map[string]string{}}
 	for _, name := range fileFlags {
 		more, err := admin.ReadProperties(command.Text(cmd, name))
 		if err != nil {
-			return nil, err
+			return p, err
 		}
-		maps.Copy(props, more)
+		maps.Copy(p.file, more)
 	}
 	for _, name := range pairFlags {
-		maps.Copy(props, command.KeyValues(command.Texts(cmd, name)))
+		maps.Copy(p.pairs, command.KeyValues(command.Texts(cmd, name)))
 	}
-	return props, nil
+	return p, nil
+}
+
+// merge returns all properties, of which the pairs win, and warns of those that are not known.
+func (p properties) merge(stderr io.Writer, kind string, known []string) map[string]string {
+	all := maps.Clone(p.file)
+	maps.Copy(all, p.pairs)
+	admin.WarnUnused(stderr, kind, all, p.pairs, func(key string) bool { return slices.Contains(known, key) })
+	return all
 }
 
 func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -130,172 +143,155 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if err != nil {
 		return err
 	}
-	props, err := joined(cmd, []string{"producer.config", "command-config"}, []string{"producer-property", "command-property"})
+	settings, err := producerSettings(cmd)
 	if err != nil {
 		return err
 	}
-	opts, err := producerOptions(cmd, seeds, props)
+	sender, err := newSender(settings, seeds, s.Err)
 	if err != nil {
 		return err
 	}
-	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
-	if err != nil {
+	defer sender.close()
+	settings.WarnIgnored(s.Err, seeds)
+	if command.Given(cmd, "socket-buffer-size") {
+		fmt.Fprintln(s.Err, "Warning: --socket-buffer-size has no effect in this tool.")
+	}
+	if err := settings.CheckLogin(ctx, sender.small); err != nil {
 		return err
 	}
-	defer client.Close()
-	if err := admin.CheckLogin(ctx, client, props); err != nil {
-		return err
+	err = produceLines(ctx, sender, reader, command.Given(cmd, "sync"))
+	if sender.lost > 0 {
+		fmt.Fprintf(s.Err, "%d of %d records were not acknowledged\n", sender.lost, sender.total)
 	}
-	patience, _ := strconv.ParseInt(fromFlag(cmd, props, "max-block-ms", "max.block.ms"), 10, 64) // producerOptions has found it good
-	admin.AwaitBroker(ctx, client, time.Duration(patience)*time.Millisecond)
-	sync, _ := cmd.Flags().GetBool("sync")
-	return produceLines(ctx, s, client, reader, sync)
+	return err
 }
 
 func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineReader, error) {
 	if class := command.Text(cmd, "line-reader"); class != lineReaderClass {
 		return nil, fmt.Errorf("line reader %s is unknown; use %s", class, lineReaderClass)
 	}
-	props, err := joined(cmd, []string{"reader-config"}, []string{"property", "reader-property"})
+	props, err := readProperties(cmd, []string{"reader-config"}, []string{"property", "reader-property"})
 	if err != nil {
 		return nil, err
 	}
-	reader, err := newLineReader(topic, props, s.In)
+	reader, err := newLineReader(topic, props.merge(s.Err, "reader properties", readerProperties), s.In)
 	if err == nil && command.IsTerminal(s.In) && command.IsTerminal(s.Out) {
 		reader.prompt = s.Out
 	}
 	return reader, err
 }
 
-// fromFlag is a setting's text: a flag that was given counts more than a property, a property more than a flag's default.
-func fromFlag(cmd *cobra.Command, props map[string]string, flag, prop string) string {
-	f := cmd.Flags().Lookup(flag)
-	if p, ok := props[prop]; ok && !f.Changed {
-		return p
-	}
-	return f.Value.String()
+// producerFlags are the flags that stand for a setting. A given flag wins over the setting, and the
+// setting over the flag's default.
+var producerFlags = []struct{ flag, key string }{
+	{"batch-size", "batch.size"},
+	{"max-partition-memory-bytes", "batch.size"},
+	{"message-send-max-retries", "retries"},
+	{"retry-backoff-ms", "retry.backoff.ms"},
+	{"timeout", "linger.ms"},
+	{"request-required-acks", "acks"},
+	{"request-timeout-ms", "request.timeout.ms"},
+	{"metadata-expiry-ms", "metadata.max.age.ms"},
+	{"max-block-ms", "max.block.ms"},
+	{"max-memory-bytes", "buffer.memory"},
 }
 
-// producerOptions are the client's options.
-func producerOptions(cmd *cobra.Command, seeds []string, props map[string]string) ([]kgo.Opt, error) {
-	if props["client.id"] == "" {
-		props["client.id"] = "console-producer"
-	}
-	opts, err := admin.Options(seeds, props)
+func producerSettings(cmd *cobra.Command) (*admin.Settings, error) {
+	props, err := readProperties(cmd, []string{"producer.config", "command-config"}, []string{"producer-property", "command-property"})
 	if err != nil {
 		return nil, err
 	}
-	flags := cmd.Flags()
-	value := func(flag, prop string) string { return fromFlag(cmd, props, flag, prop) }
-	var problems []error
-	number := func(flag, prop string) int64 {
-		n, err := strconv.ParseInt(value(flag, prop), 10, 64)
-		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: value '%s' is invalid; use an integer", prop, value(flag, prop)))
+	settings := admin.NewSettings(admin.ConsoleProducer, props.file, props.pairs)
+	for _, f := range producerFlags {
+		flag := cmd.Flags().Lookup(f.flag)
+		settings.SetDefault(f.key, flag.DefValue)
+		if flag.Changed {
+			settings.Set(f.key, flag.Value.String())
 		}
-		return n
 	}
-	millis := func(flag, prop string) time.Duration { return time.Duration(number(flag, prop)) * time.Millisecond }
-
-	codec := "none"
-	if c, _ := flags.GetString("compression-codec"); c != "" {
-		codec = c
-	}
-	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
-		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
-	compression, ok := codecs[codec]
-	if !ok {
-		return nil, fmt.Errorf("compression.type: value '%s' is invalid; use one of none, gzip, snappy, lz4, zstd", codec)
-	}
-	switch acks := value("request-required-acks", "acks"); acks {
-	case "-1", "all":
-		if props["enable.idempotence"] == "false" {
-			opts = append(opts, kgo.DisableIdempotentWrite())
-		}
-	case "1":
-		opts = append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
-	case "0":
-		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
-	default:
-		return nil, fmt.Errorf("acks: value '%s' is invalid; use one of all, -1, 0, 1", acks)
-	}
-	linger := 5 * time.Millisecond
-	if _, ok := props["linger.ms"]; ok || command.Given(cmd, "timeout") {
-		linger = millis("timeout", "linger.ms")
-	}
-	batch := number("batch-size", "batch.size")
-	if command.Given(cmd, "max-partition-memory-bytes") {
-		batch = number("max-partition-memory-bytes", "batch.size")
-	}
-	opts = append(opts,
-		kgo.ProducerBatchCompression(compression),
-		kgo.ProducerLinger(linger),
-		kgo.ProducerBatchMaxBytes(int32(max(batch, 1<<20))), // one record may be as large as the broker takes
-		kgo.RecordRetries(int(max(number("message-send-max-retries", "retries"), 0))),
-		kgo.MaxBufferedBytes(int(max(number("max-memory-bytes", "buffer.memory"), 1<<20))),
-		kgo.MetadataMaxAge(max(millis("metadata-expiry-ms", "metadata.max.age.ms"), time.Second)),
-		kgo.ProduceRequestTimeout(max(millis("request-timeout-ms", "request.timeout.ms"), 100*time.Millisecond)),
-		kgo.RecordDeliveryTimeout(max(millis("max-block-ms", "max.block.ms"), time.Second)),
-		kgo.AllowAutoTopicCreation(),
-		kgo.UnknownTopicRetries(20),
-	)
-	return opts, errors.Join(problems...)
+	settings.SetDefault("client.id", "console-producer")
+	settings.SetDefault("linger.ms", "5") // so that a typed line arrives at once
+	settings.Force("compression.type", cmp.Or(command.Text(cmd, "compression-codec"), "none"), "compression-codec")
+	return settings, nil
 }
 
-// produceLines sends what the reader gives. A record that cannot be sent is reported; it ends the tool only with
-// --sync, as in Kafka.
-func produceLines(ctx context.Context, s *command.Streams, client *kgo.Client, reader *lineReader, sync bool) error {
-	report := func(rec *kgo.Record, err error) {
-		if err != nil {
-			fmt.Fprintf(s.Err, "cannot produce to topic %s (key %s, value %s): %v\n",
-				rec.Topic, sizeOf(rec.Key), sizeOf(rec.Value), produceError(err))
-		}
-	}
-	var stopped atomic.Bool
-	stop := context.AfterFunc(ctx, func() { stopped.Store(true) })
+// produceLines sends what the reader gives. A lost record ends the tool only with --sync, as in
+// Kafka. A signal ends the reading, and what was read is still sent.
+func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync bool) error {
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	// A signal ends the reading, what was read is still sent.
-	sending := context.WithoutCancel(ctx)
-	lines := make(chan *kgo.Record)
-	failed := make(chan error, 1)
+	records := make(chan *kgo.Record)
+	readErr := make(chan error, 1)
 	go func() {
-		defer close(lines)
-		for !stopped.Load() {
-			rec, err := reader.next()
-			if err != nil {
-				if !errors.Is(err, io.EOF) {
-					failed <- err
-				}
-				return
-			}
-			lines <- rec
-		}
+		defer close(records)
+		readErr <- readRecords(ctx, reader, records)
 	}()
 	for {
 		select {
 		case <-ctx.Done():
-			return client.Flush(sending)
-		case rec, ok := <-lines:
+			return nil
+		case first, ok := <-records:
 			if !ok {
-				if err := client.Flush(sending); err != nil {
-					return err
-				}
-				select {
-				case err := <-failed:
-					return err
-				default:
-					return nil
-				}
+				return <-readErr
 			}
+			chunk := []*kgo.Record{first}
 			if !sync {
-				client.Produce(sending, rec, report)
-				continue
+				chunk = fillChunk(ctx, chunk, records, sender.settings)
 			}
-			if err := client.ProduceSync(sending, rec).FirstErr(); err != nil {
-				return produceError(err)
+			sender.send(chunk)
+			if sync && sender.lost > 0 {
+				return command.Exit(1)
 			}
 		}
 	}
+}
+
+func readRecords(ctx context.Context, reader *lineReader, records chan<- *kgo.Record) error {
+	for ctx.Err() == nil {
+		r, err := reader.next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		r.Timestamp = time.Now()
+		select {
+		case records <- r:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// fillChunk adds the records that arrive within linger.ms. Once they fill a batch, it waits only
+// briefly for more.
+func fillChunk(ctx context.Context, chunk []*kgo.Record, records <-chan *kgo.Record, settings *admin.Settings) []*kgo.Record {
+	const maxChunkBytes, fullBatchLinger = 8 << 20, 20 * time.Millisecond
+	limit := min(settings.Long("buffer.memory"), maxChunkBytes)
+	batchBytes := settings.Long("batch.size")
+	linger := time.NewTimer(max(settings.Millis("linger.ms"), time.Millisecond))
+	defer linger.Stop()
+	hasFullBatch := false
+	for bytes := recordBytes(chunk...); bytes < limit; {
+		if bytes >= batchBytes && !hasFullBatch {
+			hasFullBatch = true
+			linger.Reset(fullBatchLinger)
+		}
+		select {
+		case r, ok := <-records:
+			if !ok {
+				return chunk
+			}
+			chunk = append(chunk, r)
+			bytes += recordBytes(r) + 1 // empty lines count too
+		case <-linger.C:
+			return chunk
+		case <-ctx.Done():
+			return chunk
+		}
+	}
+	return chunk
 }
 
 // produceError is a client's error with the description of the protocol error inside it, if there is one.

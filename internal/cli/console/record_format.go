@@ -18,6 +18,11 @@ type recordFormat struct {
 	keyText, valueText, headerText                                     java.Deserializer
 }
 
+var formatterProperties = []string{
+	"print.timestamp", "print.key", "print.offset", "print.delivery", "print.epoch", "print.partition", "print.headers", "print.value",
+	"key.separator", "line.separator", "headers.separator", "null.literal", "key.deserializer", "value.deserializer", "headers.deserializer",
+}
+
 // newRecordFormat reads the formatter's properties.
 func newRecordFormat(props map[string]string) (*recordFormat, error) {
 	f := &recordFormat{value: true, keySeparator: "\t", lineSeparator: "\n", headersSeparator: ",", nullLiteral: "null"}

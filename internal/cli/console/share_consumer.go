@@ -51,8 +51,7 @@ const defaultShareGroup = "console-share-consumer"
 // shareJob is one run of the command.
 type shareJob struct {
 	consumeJob
-	ack   kgo.AckStatus
-	count int64
+	ack kgo.AckStatus
 }
 
 func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
@@ -70,17 +69,29 @@ func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
 		j.ack = kgo.AckReject
 	}
 	bootstrap, _ := admin.Bootstrap(s, cmd)
-	var errs [6]error
+	var errs [5]error
 	var timeoutMs int64
 	j.seeds, errs[0] = admin.ParseBootstrap(bootstrap)
-	j.props, errs[1] = joined(cmd, []string{"consumer-config", "command-config"}, []string{"consumer-property", "command-property"})
-	j.group, errs[2] = consumerGroup(cmd, j.props["group.id"], "")
-	j.maxMessages, errs[3] = limit(cmd, "max-messages")
-	j.print, errs[4] = recordPrinter(cmd)
-	if timeoutMs, errs[5] = limit(cmd, "timeout-ms"); timeoutMs >= 0 {
+	j.settings, errs[1] = shareSettings(cmd)
+	j.maxMessages, errs[2] = limit(cmd, "max-messages")
+	j.print, errs[3] = recordPrinter(s, cmd)
+	timeoutMs, errs[4] = limit(cmd, "timeout-ms")
+	if timeoutMs >= 0 {
 		j.timeout = time.Duration(timeoutMs) * time.Millisecond
 	}
 	return j, cmp.Or(errs[:]...)
+}
+
+func shareSettings(cmd *cobra.Command) (*admin.Settings, error) {
+	props, err := readProperties(cmd, []string{"consumer-config", "command-config"}, []string{"consumer-property", "command-property"})
+	if err != nil {
+		return nil, err
+	}
+	settings := admin.NewSettings(admin.ShareConsumer, props.file, props.pairs)
+	group, err := consumerGroup(cmd, settings.String("group.id"), "")
+	settings.Set("group.id", cmp.Or(group, defaultShareGroup))
+	settings.SetDefault("client.id", defaultShareGroup)
+	return settings, err
 }
 
 func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
@@ -88,20 +99,19 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	j.props["client.id"] = cmp.Or(j.props["client.id"], defaultShareGroup)
-	opts, err := admin.Options(j.seeds, j.props)
+	opts, err := j.settings.Options(j.seeds)
 	if err != nil {
 		return err
 	}
+	j.settings.WarnIgnored(s.Err, j.seeds)
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
-		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, 500))), kgo.ShareMaxRecordsStrict())
+		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, j.settings.Long("max.poll.records")))), kgo.ShareMaxRecordsStrict())
 	}
-	client, err := kgo.NewClient(append(opts, admin.ReadOldLZ4(), kgo.ShareGroup(cmp.Or(j.group, defaultShareGroup)), kgo.ConsumeTopics(j.topic),
-		kgo.FetchMaxWait(500*time.Millisecond), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(s.Err)))...)
+	client, err := kgo.NewClient(append(opts, kgo.ConsumeTopics(j.topic), kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
 	}
-	if err = admin.CheckLogin(cmd.Context(), client, j.props); err == nil {
+	if err = j.settings.CheckLogin(cmd.Context(), client); err == nil {
 		err = j.consume(cmd.Context(), s, client)
 	}
 	client.Close() // sends the last acknowledgements

@@ -249,8 +249,9 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 
 // parseDateTime reads a time with milliseconds; without a zone it is UTC.
 func parseDateTime(text string) (time.Time, error) {
-	for _, layout := range []string{"2006-01-02T15:04:05.000Z07:00", "2006-01-02T15:04:05.000Z0700", "2006-01-02T15:04:05.000"} {
-		if when, err := time.Parse(layout, text); err == nil {
+	// Parse accepts fractions of a second that the layout lacks.
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07", ""} {
+		if when, err := time.Parse("2006-01-02T15:04:05"+zone, text); err == nil {
 			return when, nil
 		}
 	}

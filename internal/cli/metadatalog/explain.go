@@ -108,7 +108,7 @@ func sourceOf(cmd *cobra.Command) (source, error) {
 		return from, command.Usagef("give only one of --bootstrap-server, --bootstrap-controller and --snapshot")
 	}
 	var err error
-	from.props, err = admin.ReadProperties(command.Text(cmd, "command-config"))
+	from.props, err = admin.ReadClientFile(cmd.ErrOrStderr(), command.Text(cmd, "command-config"), from.server)
 	return from, err
 }
 

@@ -56,7 +56,7 @@ func runConsumer(streams *command.Streams, cmd *cobra.Command) error {
 			return command.Usagef("give either --%s or --%s", pair[0], pair[1])
 		}
 	}
-	s, err := readSettings(cmd, "consumer.config", command.Texts(cmd, "command-property"))
+	s, err := readSettings(cmd, admin.GroupConsumer, "consumer.config", command.Texts(cmd, "command-property"))
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,10 @@ func runConsumer(streams *command.Streams, cmd *cobra.Command) error {
 	if command.Given(cmd, "socket-buffer-size") {
 		fmt.Fprintln(streams.Err, "Warning: --socket-buffer-size has no effect in this tool.")
 	}
-	s.err = s.requirePositive("reporting-interval", "fetch-size")
+	if err := s.requirePositive("reporting-interval", "fetch-size"); err != nil {
+		return err
+	}
+	c.applyFlags()
 	var metrics clientMetrics
 	client, err := s.connect(streams, "perf-consumer-client", append(c.options(), kgo.WithHooks(&metrics))...)
 	if err != nil {
@@ -79,10 +82,7 @@ func runConsumer(streams *command.Streams, cmd *cobra.Command) error {
 		return err
 	}
 	metrics.print(streams.Out, "consumer-metrics", s)
-	if cmd.Context().Err() != nil {
-		return nil
-	}
-	return client.CommitUncommittedOffsets(cmd.Context())
+	return s.Commit(cmd.Context(), client)
 }
 
 type consumerRun struct {
@@ -100,18 +100,20 @@ type progress struct {
 	records, bytes, joinMs int64
 }
 
-func (c *consumerRun) options() []kgo.Opt {
-	start := kgo.NewOffset().AtStart()
+func (c *consumerRun) applyFlags() {
+	reset := "earliest"
 	if command.Given(c.cmd, "from-latest") {
-		start = kgo.NewOffset().AtEnd()
+		reset = "latest"
 	}
+	c.Force("auto.offset.reset", reset, "from-latest")
+	c.Force("group.id", cmp.Or(command.Text(c.cmd, "group"), fmt.Sprint("perf-consumer-", rand.IntN(100_000))), "group")
+	if command.Given(c.cmd, "fetch-size") {
+		c.Set("max.partition.fetch.bytes", fmt.Sprint(c.flag("fetch-size")))
+	}
+}
+
+func (c *consumerRun) options() []kgo.Opt {
 	opts := []kgo.Opt{
-		kgo.ConsumerGroup(cmp.Or(command.Text(c.cmd, "group"), fmt.Sprint("perf-consumer-", rand.IntN(100_000)))), kgo.ConsumeResetOffset(start),
-		kgo.FetchMaxPartitionBytes(c.number("max.partition.fetch.bytes", c.flag("fetch-size"))), kgo.FetchMaxBytes(c.number("fetch.max.bytes", 50*mebibyte)),
-		kgo.FetchMinBytes(c.number("fetch.min.bytes", 1)), kgo.FetchMaxWait(c.millis("fetch.max.wait.ms", 500)), kgo.Rack(c.text("client.rack", "")),
-		kgo.FetchIsolationLevel(choice(c.settings, "isolation.level", "read_uncommitted", map[string]kgo.IsolationLevel{
-			"read_uncommitted": kgo.ReadUncommitted(), "read_committed": kgo.ReadCommitted(),
-		})),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
 			c.joinMs.CompareAndSwap(0, time.Since(c.began).Milliseconds())
 		}),
@@ -129,7 +131,7 @@ func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
 	reported := now
 	for last := c.began; now.records < total && ctx.Err() == nil && now.at.Sub(last) < timeout; {
 		pollCtx, cancel := context.WithDeadline(ctx, last.Add(timeout))
-		fetches := client.PollRecords(pollCtx, int(min(total-now.records, 10_000)))
+		fetches := client.PollRecords(pollCtx, int(min(total-now.records, c.Long("max.poll.records"))))
 		cancel()
 		if e, ok := errors.AsType[*kerr.Error](fetches.Err()); ok && !e.Retriable {
 			return e
@@ -137,6 +139,11 @@ func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
 		now.at, now.joinMs = time.Now(), c.joinMs.Load()
 		fetches.EachRecord(func(r *kgo.Record) {
 			now.records, now.bytes, last = now.records+1, now.bytes+int64(len(r.Key)+len(r.Value)), now.at
+		})
+		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+			if len(p.Records) > 0 {
+				client.MarkCommitRecords(p.Records[len(p.Records)-1])
+			}
 		})
 		if c.detailed && now.at.Sub(reported.at) >= interval {
 			c.printLine(c.date(now.at)+", 0", reported, now)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"time"
 
@@ -49,7 +50,7 @@ func NewProducer(streams *command.Streams) *cobra.Command {
 }
 
 func runProducer(streams *command.Streams, cmd *cobra.Command, args []string) error {
-	s, err := readSettings(cmd, "producer.config", slices.Concat(command.Texts(cmd, "producer-props"), command.Texts(cmd, "command-property"), args))
+	s, err := readSettings(cmd, admin.PerfProducer, "producer.config", slices.Concat(command.Texts(cmd, "producer-props"), command.Texts(cmd, "command-property"), args))
 	if err != nil {
 		return err
 	}
@@ -70,10 +71,17 @@ func runProducer(streams *command.Streams, cmd *cobra.Command, args []string) er
 		return err
 	}
 	defer p.client.Close()
+	if err := s.CheckRecordSize(int64(p.records.largest)); err != nil {
+		return err
+	}
 	err = p.produce(cmd.Context())
 	p.stats.printSummary()
 	metrics.print(streams.Out, "producer-metrics", s)
-	return err
+	if err != nil {
+		total := s.flag("num-records")
+		return fmt.Errorf("%w\n%d of %d records were not acknowledged", err, total-p.stats.acknowledged(), total)
+	}
+	return nil
 }
 
 type producerRun struct {
@@ -87,23 +95,11 @@ type producerRun struct {
 
 func (p *producerRun) options() []kgo.Opt {
 	const batchOverhead = 1024
-	acks := choice(p.settings, "acks", "all", map[string]kgo.Acks{"all": kgo.AllISRAcks(), "-1": kgo.AllISRAcks(), "1": kgo.LeaderAck(), "0": kgo.NoAck()})
-	opts := []kgo.Opt{
-		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.RequiredAcks(acks), kgo.UnknownTopicRetries(20),
-		kgo.ProducerLinger(p.millis("linger.ms", 5)), kgo.ProduceRequestTimeout(p.millis("request.timeout.ms", 30_000)),
-		kgo.RecordDeliveryTimeout(p.millis("delivery.timeout.ms", 120_000)),
-		kgo.ProducerBatchMaxBytes(max(p.number("batch.size", 16384), int32(p.records.largest+batchOverhead))),
-		kgo.MaxBufferedBytes(int(p.number("buffer.memory", 32*mebibyte))), kgo.MaxBufferedRecords(1 << 18),
-		kgo.ProducerBatchCompression(choice(p.settings, "compression.type", "none", map[string]kgo.CompressionCodec{
-			"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
-		})),
-	}
-	if !choice(p.settings, "enable.idempotence", "true", map[string]bool{"true": true, "false": false}) || acks != kgo.AllISRAcks() {
-		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(int(p.number("max.in.flight.requests.per.connection", 5))))
-	}
-	if id := cmp.Or(command.Text(p.cmd, "transactional-id"), p.text("transactional.id", "")); id != "" || command.Given(p.cmd, "transaction-duration-ms") {
+	opts := append(admin.BatchLimit(max(p.Long("batch.size"), int64(p.records.largest+batchOverhead))),
+		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.UnknownTopicRetries(20), kgo.MaxBufferedRecords(1<<18))
+	if id := cmp.Or(command.Text(p.cmd, "transactional-id"), p.String("transactional.id")); id != "" || command.Given(p.cmd, "transaction-duration-ms") {
 		p.transaction = time.Duration(p.flag("transaction-duration-ms")) * time.Millisecond
-		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.millis("transaction.timeout.ms", 60_000)))
+		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.Millis("transaction.timeout.ms")))
 	}
 	return opts
 }

@@ -91,3 +91,9 @@ func (s *producerStats) printSummary() {
 		fmt.Fprintln(s.out, s.steady.summary("steady state records"))
 	}
 }
+
+func (s *producerStats) acknowledged() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.total.records
+}

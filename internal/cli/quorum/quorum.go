@@ -90,7 +90,7 @@ func addressOf(s *command.Streams, cmd *cobra.Command) (*Address, error) {
 		}
 	}
 	var err error
-	c.Props, err = admin.ReadProperties(command.Text(cmd, "command-config"))
+	c.Props, err = admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"), c.Server)
 	return c, err
 }
 

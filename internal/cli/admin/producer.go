@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const roundRobinPartitioner = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
+
+var codecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+// producerOptions leaves buffering and delivery timeouts to the console producer, which has its own.
+func (s *Settings) producerOptions() ([]kgo.Opt, error) {
+	const inFlightKey = "max.in.flight.requests.per.connection"
+	acks := kgo.AllISRAcks()
+	switch s.String("acks") {
+	case "0":
+		acks = kgo.NoAck()
+	case "1":
+		acks = kgo.LeaderAck()
+	}
+	idempotent := s.Bool("enable.idempotence") && acks == kgo.AllISRAcks() && s.Long("retries") > 0
+	if !idempotent && s.Has("enable.idempotence") && s.Bool("enable.idempotence") {
+		return nil, errors.New("enable.idempotence needs acks=all and at least one retry")
+	}
+	opts := []kgo.Opt{
+		kgo.RequiredAcks(acks),
+		kgo.ProducerBatchCompression(codecs[strings.ToLower(s.String("compression.type"))]),
+		kgo.ProduceRequestTimeout(max(s.Millis("request.timeout.ms"), minTimeout)),
+		kgo.RecordPartitioner(s.partitioner()),
+		kgo.AllowAutoTopicCreation(),
+	}
+	if !idempotent {
+		opts = append(opts, kgo.DisableIdempotentWrite())
+	}
+	if s.role == ConsoleProducer {
+		return opts, nil
+	}
+	if !idempotent {
+		opts = append(opts, kgo.MaxProduceRequestsInflightPerBroker(int(s.Long(inFlightKey))))
+	} else if s.Long(inFlightKey) != 5 {
+		s.ignore(inFlightKey, "an idempotent producer always allows 5 requests")
+	}
+	return append(opts,
+		kgo.ProducerLinger(min(s.Millis("linger.ms"), time.Minute)),
+		kgo.RecordRetries(int(s.Long("retries"))),
+		kgo.RecordDeliveryTimeout(max(s.Millis("delivery.timeout.ms"), time.Second)),
+		kgo.MaxBufferedBytes(int(s.Long("buffer.memory"))),
+	), nil
+}
+
+func (s *Settings) partitioner() kgo.Partitioner {
+	if s.Is("partitioner.class", roundRobinPartitioner) {
+		return kgo.RoundRobinPartitioner()
+	}
+	adaptive := s.Bool("partitioner.adaptive.partitioning.enable")
+	return kgo.UniformBytesPartitioner(int(s.Long("batch.size")), adaptive, !s.Bool("partitioner.ignore.keys"), nil)
+}
+
+// BatchOverheadBytes is about what a batch adds to the contents of its only record.
+const BatchOverheadBytes = 88
+
+// BatchLimit returns the options for batches of at most so many bytes. Unlike Java, franz-go
+// refuses a record that exceeds the limit.
+func BatchLimit(bytes int64) []kgo.Opt {
+	const defaultRequestBytes = 100 << 20
+	return []kgo.Opt{
+		kgo.ProducerBatchMaxBytes(int32(clamp(bytes, minBatchBytes, maxFrameBytes))),
+		kgo.BrokerMaxWriteBytes(int32(clamp(bytes+1024, defaultRequestBytes, maxFrameBytes))),
+	}
+}
+
+// CheckRecordSize returns an error if the producer's own settings forbid a record.
+func (s *Settings) CheckRecordSize(bytes int64) error {
+	for _, key := range []string{"max.request.size", "buffer.memory"} {
+		if bytes+BatchOverheadBytes > s.Long(key) {
+			return fmt.Errorf("the record exceeds the producer's %s; raise that to at least %d", key, bytes+BatchOverheadBytes)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+// Settings are the Java client settings of one run of a tool. Their messages never quote a value,
+// because a malformed file can put a secret anywhere.
+type Settings struct {
+	config.View // the given value, else the tool's default, else Java's
+
+	role     Role
+	given    map[string]string
+	pairs    map[string]string // the part of given that is from the command line
+	defaults map[string]string // of the tool
+	ignored  map[string]string // why a setting of the role has no effect in this run
+}
+
+// NewSettings merges the settings of a file and of the command line, which win.
+func NewSettings(role Role, file, pairs map[string]string) *Settings {
+	s := &Settings{role: role, given: map[string]string{}, pairs: pairs, defaults: map[string]string{}, ignored: map[string]string{}}
+	maps.Copy(s.given, file)
+	maps.Copy(s.given, pairs)
+	s.View = func(key string) string {
+		if s.Has(key) {
+			return s.given[key]
+		}
+		return cmp.Or(s.defaults[key], clientSettings[key].defaultValue)
+	}
+	return s
+}
+
+// Has reports whether the user has given a setting.
+func (s *Settings) Has(key string) bool {
+	_, ok := s.given[key]
+	return ok
+}
+
+// Set applies a flag, which wins over the setting.
+func (s *Settings) Set(key, value string) { s.given[key] = value }
+
+// SetDefault replaces Java's default by that of the tool.
+func (s *Settings) SetDefault(key, value string) { s.defaults[key] = value }
+
+// Force sets a value that Kafka's tool takes from a flag even if the flag is absent.
+func (s *Settings) Force(key, value, flag string) {
+	if s.String(key) != value {
+		s.ignore(key, "this tool takes it from --"+flag)
+	}
+	s.Set(key, value)
+}
+
+func (s *Settings) ignore(key, reason string) {
+	if s.Has(key) {
+		s.ignored[key] = reason
+	}
+}
+
+// Is reports whether a setting has one of its choices, in any letter case.
+func (s *Settings) Is(key, choice string) bool { return strings.EqualFold(s.String(key), choice) }
+
+// Options checks the settings and translates them for franz-go.
+func (s *Settings) Options(seeds []string) ([]kgo.Opt, error) {
+	if err := s.validate(); err != nil {
+		return nil, err
+	}
+	login, err := loginOptions(s.given, s.Millis("socket.connection.setup.timeout.ms"))
+	if err != nil {
+		return nil, err
+	}
+	opts := append(s.connectionOptions(seeds), login...)
+	switch {
+	case s.role&producers != 0:
+		more, err := s.producerOptions()
+		return append(opts, more...), err
+	case s.role&fetchers != 0:
+		return append(opts, s.consumerOptions()...), nil
+	}
+	return opts, nil
+}
+
+func (s *Settings) validate() error {
+	var problems []error
+	for _, key := range slices.Sorted(maps.Keys(s.given)) {
+		row := clientSettings[key]
+		if row.roles&s.role != 0 && !row.values.contain(s.String(key)) {
+			problems = append(problems, fmt.Errorf("%s is invalid; use %s", key, row.values.description))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// The limits of franz-go. A value beyond them counts as the limit.
+const (
+	minTimeout    = 100 * time.Millisecond
+	maxTimeout    = 15 * time.Minute
+	minBatchBytes = 512
+	maxFrameBytes = 1 << 30
+)
+
+func clamp[T cmp.Ordered](value, lowest, highest T) T { return min(max(value, lowest), highest) }
+
+func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
+	backoff := s.Millis("retry.backoff.ms")
+	maxBackoff := min(s.Millis("retry.backoff.max.ms"), maxTimeout)
+	idle := s.Millis("connections.max.idle.ms")
+	if idle < 0 {
+		idle = maxTimeout
+	}
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(seeds...),
+		kgo.ClientID(cmp.Or(s.String("client.id"), "ottla")),
+		kgo.SoftwareNameAndVersion("ottla", command.OttlaVersion()),
+		kgo.DisableClientMetrics(),
+		kgo.DialTimeout(s.Millis("socket.connection.setup.timeout.ms")),
+		kgo.ConnIdleTimeout(clamp(idle, minTimeout, maxTimeout)),
+		kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.MetadataMaxAge(clamp(s.Millis("metadata.max.age.ms"), minTimeout, time.Hour)),
+		kgo.RetryBackoffFn(func(tries int) time.Duration {
+			return min(min(backoff, maxBackoff)<<clamp(tries-1, 0, 20), maxBackoff)
+		}),
+	}
+	// franz-go adds this to a request's own timeout. Its default of 10 s stays, because it also
+	// bounds the handshake with a frozen node.
+	if s.Has("request.timeout.ms") && s.role&producers == 0 {
+		opts = append(opts, kgo.RequestTimeoutOverhead(clamp(s.Millis("request.timeout.ms"), minTimeout, maxTimeout)))
+	}
+	return opts
+}
+
+// WarnIgnored names the settings that have no effect. Call it after Options, which finds those that
+// depend on others.
+func (s *Settings) WarnIgnored(w io.Writer, seeds []string) {
+	if slices.Equal(seeds, []string{DefaultBootstrap}) && !strings.Contains(s.String("bootstrap.servers"), DefaultBootstrap) {
+		s.ignore("bootstrap.servers", "this tool connects to --bootstrap-server, which is "+DefaultBootstrap)
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.ignored)) {
+		fmt.Fprintf(w, "Warning: %s is ignored, because %s.\n", key, s.ignored[key])
+	}
+	WarnUnused(w, "client settings", s.given, s.pairs, s.takesEffect)
+}
+
+func (s *Settings) takesEffect(key string) bool {
+	layer, _, _ := strings.Cut(key, ".")
+	if layer != "ssl" && layer != "sasl" {
+		return clientSettings[key].roles&s.role != 0 || strings.HasPrefix(key, "config.providers")
+	}
+	if !strings.Contains(strings.ToLower(s.String("security.protocol")), layer) {
+		return false
+	}
+	if def := config.Lookup(config.ScopeNode, key); def != nil {
+		return def.Status == config.Effective
+	}
+	return key == "sasl.mechanism" || key == "sasl.oauthbearer.header.urlencode"
+}
+
+// WarnUnused names the properties that a tool does not use. It only counts a line of a file that
+// does not look like a setting, because that may be a piece of a secret. Pairs are the properties
+// from the command line.
+func WarnUnused(w io.Writer, kind string, properties, pairs map[string]string, used func(key string) bool) {
+	var names []string
+	unnamed := 0
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		switch {
+		case used(key):
+		case pairs[key] != "", IsSettingName(key) && properties[key] != "", config.Lookup(config.ScopeNode, key) != nil:
+			names = append(names, key)
+		default:
+			unnamed++
+		}
+	}
+	if unnamed > 0 {
+		names = append(names, fmt.Sprintf("%d with an unknown name (hidden, because it may be a secret)", unnamed))
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(w, "Warning: these %s are ignored: %s.\n", kind, strings.Join(names, ", "))
+	}
+}
+
+// ReadClientFile reads the settings of an admin client, and names those that have no effect. A
+// node's own configuration, which some tools take as their client file, gets no warning.
+func ReadClientFile(w io.Writer, file, bootstrap string) (map[string]string, error) {
+	properties, err := ReadProperties(file)
+	if err == nil && properties["process.roles"] == "" {
+		NewSettings(AdminClient, properties, nil).WarnIgnored(w, []string{bootstrap})
+	}
+	return properties, err
+}

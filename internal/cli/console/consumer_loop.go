@@ -1,0 +1,163 @@
+package console
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+// run connects, prints records, and then commits and leaves the group.
+func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt) error {
+	defer func() { fmt.Fprintf(s.Err, "Processed a total of %d messages\n", j.count) }()
+	if j.maxMessages == 0 {
+		return nil
+	}
+	if j.partition < 0 && !j.inGroup() && j.settings.Is("auto.offset.reset", "none") {
+		return stopped(s, admin.ErrNoOffset)
+	}
+	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
+	if err != nil {
+		return err
+	}
+	defer client.CloseAllowingRebalance()
+	if err := j.settings.CheckLogin(ctx, client); err != nil {
+		return err
+	}
+	err = j.printAll(ctx, s, client)
+	if err := j.settings.Commit(ctx, client); err != nil {
+		fmt.Fprintln(s.Err, err)
+	}
+	return err
+}
+
+// stopped reports an error after which Kafka's tool exits with 0.
+func stopped(s *command.Streams, cause error) error {
+	fmt.Fprintf(s.Err, "the consumer stopped: %v\n", cause)
+	return nil
+}
+
+// printAll prints records until a limit is reached, the output is gone, or ctx ends. It marks only
+// those for the commit that have reached the output.
+func (j *consumeJob) printAll(ctx context.Context, s *command.Streams, client *kgo.Client) error {
+	out := bufio.NewWriterSize(s.Out, 1<<16)
+	for ctx.Err() == nil {
+		fetches, err := j.poll(ctx, s, client)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return nil
+		case errors.Is(err, context.DeadlineExceeded):
+			fmt.Fprintf(s.Err, "no record arrived within %v; stopping\n", j.timeout)
+			return nil
+		case err != nil:
+			return stopped(s, err)
+		}
+		done, err := j.printRecords(s, out, fetches.Records())
+		if out.Flush() != nil {
+			return stopped(s, errors.New("standard output is closed or cannot be written"))
+		}
+		client.MarkCommitRecords(done...)
+		if err != nil || j.count == j.maxMessages {
+			return err
+		}
+		if err := cmp.Or(unreadableBatch(fetches), j.checkErrors(s, fetches)); err != nil {
+			return stopped(s, err)
+		}
+		client.AllowRebalance()
+	}
+	return nil
+}
+
+// printRecords returns the records that it has printed or skipped.
+func (j *consumeJob) printRecords(s *command.Streams, out *bufio.Writer, records []*kgo.Record) ([]*kgo.Record, error) {
+	var line bytes.Buffer
+	for i, r := range records {
+		if r.Attrs.IsControl() {
+			continue
+		}
+		if j.count == j.maxMessages {
+			return records[:i], nil
+		}
+		j.count++
+		if err := j.print(&line, r); err != nil {
+			if !j.skipErrors {
+				return records[:i], err
+			}
+			fmt.Fprintf(s.Err, "%s-%d offset %d: %v, skipping\n", r.Topic, r.Partition, r.Offset, err)
+		}
+		if _, err := line.WriteTo(out); err != nil {
+			return nil, err
+		}
+	}
+	return records, nil
+}
+
+// poll waits for records, at most for the job's timeout. Errors that may pass are told once and waited for, all others
+// are returned.
+func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.Client) (kgo.Fetches, error) {
+	if j.timeout != math.MaxInt64 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, j.timeout)
+		defer cancel()
+	}
+	for {
+		fetches := client.PollRecords(ctx, int(j.settings.Long("max.poll.records")))
+		records := fetches.Records()
+		if slices.ContainsFunc(records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }) || unreadableBatch(fetches) != nil {
+			return fetches, nil
+		}
+		client.MarkCommitRecords(records...) // transaction markers
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if err := j.checkErrors(s, fetches); err != nil {
+			return nil, err
+		}
+		client.AllowRebalance()
+	}
+}
+
+// checkErrors returns the first error that a retry cannot fix, and prints the others.
+func (j *consumeJob) checkErrors(s *command.Streams, fetches kgo.Fetches) error {
+	for _, fe := range fetches.Errors() {
+		if final(fe.Err) || errors.Is(fe.Err, admin.ErrNoOffset) {
+			return produceError(fe.Err)
+		}
+		j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(fe.Err)))
+	}
+	return nil
+}
+
+// hopeless are the answers that stay the same however often one asks. Others that kerr calls not retriable belong to
+// rebalances, after which a group goes on.
+var hopeless = []*kerr.Error{
+	kerr.InvalidTopicException, kerr.InvalidGroupID, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+	kerr.FencedInstanceID, kerr.InconsistentGroupProtocol, kerr.GroupMaxSizeReached, kerr.UnsupportedVersion,
+	kerr.InvalidSessionTimeout, kerr.UnsupportedAssignor, kerr.UnreleasedInstanceID, kerr.OffsetOutOfRange,
+}
+
+// final says whether it helps nothing to ask again.
+func final(err error) bool {
+	return slices.ContainsFunc(hopeless, func(e *kerr.Error) bool { return errors.Is(err, e) })
+}
+
+// tell prints a line that was not printed before.
+func (j *consumeJob) tell(s *command.Streams, line string) {
+	if j.told == nil {
+		j.told = map[string]bool{}
+	}
+	if !j.told[line] {
+		j.told[line] = true
+		fmt.Fprintln(s.Err, line)
+	}
+}

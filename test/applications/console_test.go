@@ -1,0 +1,229 @@
+package applications
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli"
+	"github.com/ottla-io/ottla/ottlatest"
+)
+
+// terminal collects the standard error of a tool, which several goroutines write.
+type terminal struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (w *terminal) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.Write(p)
+}
+
+func (w *terminal) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.String()
+}
+
+// shell runs tools against a cluster that has the topic t, with one partition.
+type shell struct {
+	*testing.T
+	cluster   *ottlatest.Cluster
+	bootstrap string
+}
+
+func newShell(t *testing.T, opts ...ottlatest.Option) shell {
+	t.Parallel()
+	c := ottlatest.Start(t, append(opts, ottlatest.Topic("t", 1))...)
+	return shell{t, c, c.BootstrapServers()}
+}
+
+func (s shell) args(command string) []string {
+	return strings.Fields("ottla " + command + " --bootstrap-server " + s.bootstrap)
+}
+
+// run returns the output of a tool that must exit with 0, and whose standard error must match.
+func (s shell) run(command, stdin, wantStderr string) string {
+	s.Helper()
+	var out, stderr terminal
+	code := cli.Main(s.args(command), strings.NewReader(stdin), &out, &stderr)
+	if code != 0 || !regexp.MustCompile(wantStderr).MatchString(stderr.String()) {
+		s.Fatalf("%s: exit %d, want 0 and %q in:\n%.2000s", command, code, wantStderr, &stderr)
+	}
+	return out.String()
+}
+
+// reads checks the next records that a console consumer prints.
+func (s shell) reads(flags, want string) {
+	s.Helper()
+	count := strings.Count(want, "\n")
+	if got := s.run(fmt.Sprint("console-consumer --topic t --timeout-ms 30000 ", flags, " --max-messages ", count), "", ""); got != want {
+		s.Fatalf("%s: got %d records, want %d:\n%.200q\n%.200q", flags, strings.Count(got, "\n"), count, got, want)
+	}
+}
+
+func (s shell) until(what string, condition func() bool) {
+	s.Helper()
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func numberedLines(from, to, width int) string {
+	var text strings.Builder
+	for i := from; i < to; i++ {
+		fmt.Fprintf(&text, "%0*d\n", width, i)
+	}
+	return text.String()
+}
+
+func TestConsoleProducerFitsItsBatchesToTheTopic(t *testing.T) {
+	for name, c := range map[string]struct{ limit, flags, lines string }{
+		"a file":           {"262144", "", numberedLines(0, 20_000, 200)},
+		"a large batch":    {"262144", "--batch-size 1000000", numberedLines(0, 5000, 200)},
+		"a small limit":    {"2000", "", numberedLines(0, 300, 200)},
+		"not idempotent":   {"2000", "--request-required-acks 1", numberedLines(0, 300, 200)},
+		"above batch.size": {"262144", "", "a\n" + numberedLines(0, 20, 100_000) + "z\n"},
+		"a line of 5 MB":   {"6000000", "--command-property max.request.size=6000000", "a\n" + strings.Repeat("x", 5_000_000) + "\nz\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShell(t, ottlatest.Setting("message.max.bytes", c.limit))
+			s.run("console-producer --topic t "+c.flags, c.lines, "")
+			s.reads("--from-beginning", c.lines)
+		})
+	}
+}
+
+func TestConsoleProducerCountsLostRecords(t *testing.T) {
+	s := newShell(t, ottlatest.Setting("message.max.bytes", "2000"), ottlatest.Setting("auto.create.topics.enable", "false"))
+	lines := "a\n" + strings.Repeat("x", 3000) + "\nb\n" + strings.Repeat("x", 2_000_000) + "\nc\n"
+	s.run("console-producer --topic t", lines, `(?s)producer's max.request.size.*\n2 of 5 records were not acknowledged\n$`)
+	s.reads("--from-beginning", "a\nb\nc\n")
+	s.run("console-producer --topic absent --max-block-ms 1", "a\n", `max.block.ms\n1 of 1 records`)
+	s.run("console-producer --topic no/good", "a\n", `INVALID_TOPIC.*\n1 of 1 records`)
+}
+
+func TestConsoleProducerReportsTooFewReplicas(t *testing.T) {
+	s := newShell(t, ottlatest.Controllers(1), ottlatest.Brokers(2), ottlatest.Setting("min.insync.replicas", "2"))
+	s.cluster.Brokers()[1].Stop()
+	s.cluster.AwaitISR("t", 0, s.cluster.Brokers()[0])
+	s.run("console-producer --topic t --retry-backoff-ms 1", "a\n", `NOT_ENOUGH_REPLICAS\)\n1 of 1 records`)
+}
+
+// startProducer runs a console producer on a pipe, and returns when it has stored the line "first".
+func (s shell) startProducer(flags string) (stdin io.WriteCloser, stderr *terminal, exit <-chan int) {
+	input, stdin := io.Pipe()
+	stderr = new(terminal)
+	code := make(chan int, 1)
+	go func() { code <- cli.Main(s.args("console-producer --topic t "+flags), input, io.Discard, stderr) }()
+	fmt.Fprintln(stdin, "first")
+	s.reads("--from-beginning", "first\n")
+	return stdin, stderr, code
+}
+
+func TestConsoleProducerOutlastsARestart(t *testing.T) {
+	s := newShell(t)
+	stdin, stderr, exit := s.startProducer("--retry-backoff-ms 1 --message-send-max-retries 1")
+	s.cluster.Brokers()[0].Stop()
+	fmt.Fprint(stdin, numberedLines(0, 100, 3))
+	stdin.Close()
+	s.until("a second of retries", func() bool { return stderr.String() != "" })
+	s.cluster.Brokers()[0].Start()
+	<-exit
+	s.reads("--from-beginning", "first\n"+numberedLines(0, 100, 3))
+}
+
+func TestConsoleProducerEndsAtTheDeliveryTimeout(t *testing.T) {
+	s := newShell(t)
+	stdin, stderr, exit := s.startProducer("--retry-backoff-ms 1 --command-property delivery.timeout.ms=3000")
+	s.cluster.Brokers()[0].Kill()
+	fmt.Fprintln(stdin, "second")
+	stdin.Close()
+	s.until("the exit", func() bool { return len(exit) > 0 })
+	if !strings.HasSuffix(stderr.String(), " of 2 records were not acknowledged\n") {
+		t.Errorf("no count of lost records in:\n%s", stderr)
+	}
+}
+
+func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
+	s := newShell(t)
+	s.run("console-producer --topic t", numberedLines(0, 100, 3), "")
+	const noCommit = " --command-property enable.auto.commit=FALSE"
+	s.reads("--group app --from-beginning"+noCommit, numberedLines(0, 40, 3))
+	s.run("consumer-perf-test --topic t --group app --num-records 10"+noCommit, "", "")
+	s.run("console-consumer --topic t --group app --command-property auto.offset.reset=none", "", "no committed offset")
+	s.reads("--group app --command-property auto.offset.reset=by_duration:PT1H", numberedLines(0, 40, 3))
+	s.reads("--group app --command-property group.protocol=consumer", numberedLines(40, 100, 3))
+
+	const formatter = " --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter"
+	got := s.run("console-consumer --topic __consumer_offsets --from-beginning --max-messages 12 --timeout-ms 5000"+formatter, "", "")
+	if !strings.Contains(got, `{"key":{"type":1,"data":{"group":"app","topic":"t","partition":0}},"value":{"version":4,"data":{"offset":40,`) {
+		t.Errorf("the commit is not in: %s", got)
+	}
+}
+
+func TestConsoleConsumerCommitsItsStartWithoutARecord(t *testing.T) {
+	s := newShell(t)
+	s.run("console-producer --topic t", "old\n", "")
+	s.until("a commit", func() bool {
+		s.run("console-consumer --topic t --group new --timeout-ms 500", "", "total of 0")
+		var out terminal
+		cli.Main(s.args("consumer-groups --describe --group new"), nil, &out, io.Discard)
+		return regexp.MustCompile(`new +t +0 +1 `).MatchString(out.String())
+	})
+	s.run("console-producer --topic t", numberedLines(0, 30, 3), "")
+	s.reads("--group new", numberedLines(0, 30, 3))
+}
+
+// librdkafka offers range and roundrobin by default, and franz-go only cooperative-sticky.
+func TestConsoleConsumerJoinsAnApplicationsGroup(t *testing.T) {
+	s := newShell(t, ottlatest.Topic("other", 1))
+	s.run("console-producer --topic t", "a\n", "")
+	s.run("console-producer --topic other", "b\n", "")
+	for _, balancer := range []kgo.GroupBalancer{kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()} {
+		group := balancer.ProtocolName()
+		application := newClient(t, s.cluster, kgo.ConsumerGroup(group), kgo.ConsumeTopics("other"), kgo.Balancers(balancer),
+			kgo.HeartbeatInterval(50*time.Millisecond))
+		must(t, application.PollFetches(t.Context()).Err())
+		s.reads("--from-beginning --group "+group, "a\n")
+	}
+}
+
+func TestToolsNameIgnoredSettingsAndHideSecrets(t *testing.T) {
+	s := newShell(t)
+	file := filepath.Join(t.TempDir(), "client.properties")
+	s.run("console-producer --topic t", "a\n", "")
+	for text, want := range map[string]string{
+		"metric.reporters=hunter2\nssl.key.password=hunter2":                                "ignored: metric.reporters, ssl.key.password.",
+		"hunter2\nhunter.two\nAhunter2==\n password=\"hunter2\";":                           "ignored: 4 with an unknown name",
+		"security.protocol=hunter2":                                                         "security.protocol is invalid",
+		"request.timeout.ms=hunter2":                                                        "request.timeout.ms is invalid",
+		"ssl.truststore.location=a.jks ssl.key.password=hunter2":                            "client.properties:1: the value contains another setting",
+		"security.protocol=SASL_PLAINTEXT\nsasl.jaas.config=a required password=x hunter2;": "sasl.jaas.config",
+	} {
+		must(t, os.WriteFile(file, []byte(text), 0o600))
+		for _, tool := range []string{
+			"topics --list", "metadata-quorum describe --status", "console-producer --topic t",
+			"console-consumer --topic t --max-messages 0", "console-share-consumer --topic t --max-messages 0",
+			"producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1", "consumer-perf-test --topic t --num-records 1",
+		} {
+			var out terminal
+			cli.Main(append(s.args(tool), "--command-config", file), strings.NewReader(""), &out, &out)
+			if !strings.Contains(out.String(), want) || strings.Contains(strings.ToLower(out.String()), "hunter") {
+				t.Errorf("%s with %q: want %q and no secret in:\n%s", tool, text, want, &out)
+			}
+		}
+	}
+}
