@@ -18,7 +18,11 @@ public class Tools {
     static final PrintStream answers = System.out;
 
     public static void main(String[] args) throws Exception {
-        Exit.setShutdownHookAdder((name, hook) -> { });
+        Exit.setShutdownHookAdder((name, hook) -> {
+            if (name.equals("producer-shutdown-hook")) {
+                closeProducer = hook;
+            }
+        });
         Exit.setHaltProcedure(Tools::end);
         Exit.setExitProcedure(Tools::end);
         java.security.Policy.setPolicy(new Anything());
@@ -68,6 +72,8 @@ public class Tools {
     /** The tool that runs, and what its thread waits for when it has ended: nothing behind an exit is done. */
     static volatile CompletableFuture<Integer> running = new CompletableFuture<>();
     static volatile Thread tool;
+    /** The console producer sends its last records from a shutdown hook. */
+    static volatile Runnable closeProducer;
 
     static void end(int code, String message) {
         if (Thread.currentThread() != tool) {
@@ -112,6 +118,10 @@ public class Tools {
                 errStream.println("\tat " + frame);
             }
             exit = 98;
+        }
+        if (closeProducer != null) {
+            closeProducer.run();
+            closeProducer = null;
         }
         System.setOut(answers);
         System.setErr(oldErr);

@@ -66,7 +66,13 @@ func StartJVM(t testing.TB) *JVM {
 // Run runs the main method of a class as a process of its own would, up to its exit.
 func (j *JVM) Run(t testing.TB, class string, args ...string) Output {
 	t.Helper()
-	return j.ask(t, "run", append([]string{"", class}, args...))
+	return j.RunIn(t, "", class, args...)
+}
+
+// RunIn is Run with standard input.
+func (j *JVM) RunIn(t testing.TB, stdin, class string, args ...string) Output {
+	t.Helper()
+	return j.ask(t, "run", append([]string{stdin, class}, args...))
 }
 
 // StartKafka runs the server of a configuration in the JVM; it is back when that serves clients.
