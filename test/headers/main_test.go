@@ -1,0 +1,36 @@
+package main
+
+import (
+	"fmt"
+	"go/parser"
+	"go/token"
+	"testing"
+)
+
+func TestStatefulHeaders(t *testing.T) {
+	for statement, want := range map[string]int{
+		"if n := f(); n > 0 {}":             0,
+		"if s.n, err = f(); err != nil {}":  0,
+		"if s.n, err = 1, f(); ok {}":       1,
+		"if s.n += 2; ok {}":                1,
+		"if ok {} else if n++; ok {}":       1,
+		"switch s.step(); s.phase {}":       1,
+		"switch v = f(); v := v.(type) {}":  1,
+		"go func() { if n = f(); ok {} }()": 1,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func _() {"+statement+"}", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(statefulHeaders(file)); got != want {
+			t.Errorf("%s: %d findings, want %d", statement, got, want)
+		}
+	}
+}
+
+func TestMovedLinesAreNotNew(t *testing.T) {
+	const diff = "--- a.go\n+++ a.go\n@@ -3,0 +4,3 @@\n+one\n+\tmoved\n+two\n--- b.go\n+++ b.go\n@@ -9 +9 @@\n-moved\n+three\n"
+	if got, want := fmt.Sprint(addedLines(diff)), "map[a.go:[4 6] b.go:[9]]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
