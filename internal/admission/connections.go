@@ -252,12 +252,12 @@ func (b *bucket) take(now time.Duration, perSecond int, window, maxDelay time.Du
 		return maxDelay
 	}
 	rate := float64(perSecond)
-	b.level = min(max(b.level-(now-b.at).Seconds()*rate, 0)+1, rate*(window+maxDelay).Seconds())
+	b.level = min(max(b.level-max(now-b.at, 0).Seconds()*rate, 0)+1, rate*(window+maxDelay).Seconds())
 	b.at = now
 	return max(time.Duration(b.level/rate*float64(time.Second))-window, 0)
 }
 
 var epoch = time.Now()
 
-// now is the monotonic time.
+// now is the monotonic time. It is negative in a testing/synctest bubble.
 func now() time.Duration { return time.Since(epoch) }

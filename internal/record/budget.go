@@ -35,6 +35,9 @@ func (d *Decompressor) reserve(n int) error {
 	if n > MaxBuffered {
 		return errTooMuchBuffered
 	}
+	if unshared.Load() {
+		return nil
+	}
 	if !d.hasSlot {
 		batchSlots.acquire()
 		d.hasSlot = true

@@ -74,7 +74,8 @@ func zstdCompress(dst, src []byte, level int) ([]byte, error) {
 	l := zstd.EncoderLevelFromZstd(level)
 	zstdEncodersMu.Lock()
 	e := zstdEncoders[l]
-	if e == nil {
+	isShared := !unshared.Load()
+	if e == nil || !isShared {
 		var err error
 		// EncodeAll may be called from many goroutines; each running call costs one encoder's memory.
 		e, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(l), zstd.WithEncoderConcurrency(2), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
@@ -82,7 +83,9 @@ func zstdCompress(dst, src []byte, level int) ([]byte, error) {
 			zstdEncodersMu.Unlock()
 			return dst, fmt.Errorf("zstd: %w", err)
 		}
-		zstdEncoders[l] = e
+		if isShared {
+			zstdEncoders[l] = e
+		}
 	}
 	zstdEncodersMu.Unlock()
 	return e.EncodeAll(src, dst), nil

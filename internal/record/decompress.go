@@ -73,6 +73,10 @@ func (d *Decompressor) Release() {
 	if cap(d.window) > keepBuffer {
 		d.window = nil
 	}
+	if unshared.Load() {
+		d.zstd.whole = nil
+		d.zstd.stream = nil
+	}
 	decompressors.Put(d)
 }
 
