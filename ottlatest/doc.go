@@ -1,24 +1,38 @@
-// Package ottlatest runs a cluster of Kafka's kind inside a Go test: real controllers and brokers on free ports of the loopback
-// interface, with their data in a temporary folder. There is no container, no JVM and nothing to install; a node with a topic is there
-// after some milliseconds. Any client can be used: it gets the addresses.
+// Package ottlatest runs a Kafka-compatible cluster inside a Go test. Its brokers and controllers
+// are real: they replicate, elect leaders and keep their data in a temporary directory. It needs no
+// container or JVM, and works with any client.
 //
 //	func TestOrders(t *testing.T) {
 //		c := ottlatest.Start(t, ottlatest.Topic("orders", 3))
-//		client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...))
-//		…
+//		placeOrder(t, c.Addrs()) // the code under test
+//		records := c.AwaitRecords("orders", 1)
+//		...
 //	}
 //
-// With three brokers a test can do to them what happens to brokers:
+// The cluster stops with the test, and leaves no goroutine, port or file behind. Close your clients
+// first, with defer or with a t.Cleanup after [Start]. Parallel tests can each start a cluster, or
+// share one that TestMain has started with [New].
 //
-//	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.Controllers(3), ottlatest.Topic("orders", 1))
-//	leader := c.Leader("orders", 0)
-//	leader.Kill()   // as kill -9; Stop shuts it down in order; Start starts it again, with its data
-//	leader.Freeze() // as kill -STOP, until Thaw
-//	leader.CutOff() // no packet comes through, until Reconnect; CutOff(other) cuts two nodes apart
+// # Faults
 //
-// When the test ends so does the cluster: no goroutine, port or file stays. Clients should be closed before; a Cleanup that is
-// registered after Start runs before the cluster ends.
+// The methods of [Node] kill, freeze or isolate a node, or break its disk. [Cluster.Inject] makes
+// the requests of clients fail, wait or lose their responses.
 //
-// Called by tests. Nothing is global: tests may run in parallel, each with clusters of its own. Never fails a test after its end, and
-// never logs less than errors unless LogLevel says so.
+// # Virtual time
+//
+// With the option [InMemory], a cluster runs inside a [testing/synctest] bubble, where a timeout
+// passes as soon as all goroutines are blocked. Clients connect through [Cluster.DialContext].
+//
+//	synctest.Test(t, func(t *testing.T) {
+//		c := ottlatest.Start(t, ottlatest.InMemory(), ottlatest.Brokers(3), ottlatest.Topic("orders", 1))
+//		client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.DialContext))
+//		...
+//		c.Leader("orders", 0).Freeze()
+//		...
+//	})
+//
+// # Waits
+//
+// A method that waits for the cluster gives up after one minute, or after ten virtual minutes in a
+// bubble. It then fails the test with the state that it saw last.
 package ottlatest

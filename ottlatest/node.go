@@ -2,32 +2,46 @@ package ottlatest
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/process"
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Node is a broker, a controller, or both.
+// Node is a broker, a controller, or both. It is responsive while it is running, unless it is
+// frozen, is cut off from the whole network, or has a hung disk.
 type Node struct {
+	*nodeState
 	c *Cluster
-	n *cluster.Node
-
-	mu      sync.Mutex
-	life    *process.Env // the present one, or the last
-	frozen  bool
-	badDisk bool // the disk hangs, so the node's metadata is outdated
-	cut     bool
-	cutFrom map[*Node]bool
 }
 
-// begin makes the env of the next life. What cut the node off still does.
-func (n *Node) begin(o real.Options) env.Env {
+// nodeState is what all handles on a node share.
+type nodeState struct {
+	n *cluster.Node
+
+	mu       sync.Mutex
+	life     *process.Env // the current or last incarnation
+	frozen   bool
+	badDisk  bool   // the disk hangs, so the node's metadata is outdated
+	endStall func() // ends the stall that HangDisk reports in a bubble; may be nil
+	cut      bool
+	cutFrom  map[*nodeState]bool
+}
+
+// newEnv creates the environment of the node's next incarnation. Network partitions carry over.
+func (n *Node) newEnv(o real.Options) env.Env {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.life = process.New(o)
+	n.life = process.New(o, process.Options{
+		NoFsync:   n.c.memory != nil,
+		InBubble:  n.c.inBubble,
+		Intercept: func(s process.Socket) process.Interceptor { return n.c.rules.Intercept(s, n.topicName) },
+	})
 	if n.cut {
 		n.life.CutOff()
 	}
@@ -37,19 +51,36 @@ func (n *Node) begin(o real.Options) env.Env {
 	return n.life
 }
 
-// fault ends the node: it has told why it cannot go on. That a killed one gets no further is none.
-func (n *Node) fault(err error) {
+// onCrash reports a fatal error of the node, and kills it.
+func (n *Node) onCrash(err error) {
 	if errors.Is(err, process.ErrKilled) {
 		return
 	}
-	n.c.t.Errorf("ottlatest: node %d: %v", n.ID(), err)
-	go n.kill()
+	err = fmt.Errorf("node %d: %w", n.ID(), err)
+	n.c.lastCrash.Store(&err)
+	n.c.t.Errorf("ottlatest: %v", err)
+	go n.Kill()
 }
 
-// ID is the node's id.
+// image returns the node's metadata, which is empty unless the node is running.
+func (n *Node) image() *image.Image {
+	if i := n.n.Inspector(); i != nil {
+		return i.Node().Image()
+	}
+	return image.Empty
+}
+
+func (n *Node) topicName(id uuid.UUID) string {
+	if t := n.image().Topics.ByID(id); t != nil {
+		return t.Name
+	}
+	return ""
+}
+
+// ID returns the node's ID.
 func (n *Node) ID() int32 { return n.n.ID }
 
-// Addr is where the node listens, host:port: for clients, if it is a broker, else for other nodes.
+// Addr returns the host:port of a broker's client listener, or of a dedicated controller.
 func (n *Node) Addr() string {
 	if n.n.Broker {
 		return n.n.Addr
@@ -57,8 +88,8 @@ func (n *Node) Addr() string {
 	return n.n.ControllerAddr
 }
 
-// addrs are all addresses of the node.
-func (n *Node) addrs() (list []string) {
+// addrs returns the addresses of all listeners.
+func (n *nodeState) addrs() (list []string) {
 	for _, a := range []string{n.n.Addr, n.n.ControllerAddr} {
 		if a != "" {
 			list = append(list, a)
@@ -67,60 +98,61 @@ func (n *Node) addrs() (list []string) {
 	return list
 }
 
-// Dir is the folder of the node. Its log directory is the folder data in it.
+// Dir returns the node's directory. Its logs are in the subdirectory "data".
 func (n *Node) Dir() string { return n.n.Dir }
 
-// Running says whether the node was started, and neither stopped nor killed. A frozen node runs.
+// Running reports whether the node is neither stopped nor killed. A frozen node is running.
 func (n *Node) Running() bool { return n.n.Running() }
 
-// answers says whether others get through to the node.
-func (n *Node) answers() bool {
+// isResponsive reports whether the node is expected to respond to requests.
+func (n *Node) isResponsive() bool {
+	running := n.n.Running() // not under mu, which a starting node takes while it holds its own lock
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.frozen && !n.badDisk && !n.cut && n.n.Running()
+	return !n.frozen && !n.badDisk && !n.cut && running
 }
 
-// Start starts a node that was stopped or killed, with its data and at its address, and returns when it serves: a broker that was
-// killed waits until its former session has run out, unless the controller knows better.
+// Start restarts a stopped or killed node with its data and address, and returns when it serves
+// requests. A killed broker may first have to wait for its previous session to expire.
 func (n *Node) Start() {
 	n.c.t.Helper()
-	if err := within(n.n.Start); err != nil {
+	if err := n.c.within(n.n.Start); err != nil {
 		n.c.t.Fatalf("ottlatest: start node %d: %v", n.ID(), err)
 	}
 }
 
-// Stop shuts the node down in order: its leaders move, its files are closed. A frozen node is thawed for that, one that was cut off
-// reconnected.
+// Stop shuts the node down cleanly: it hands over its leaderships and closes its files. Stop first
+// calls Thaw, HealDisk and Reconnect.
 func (n *Node) Stop() {
 	n.c.t.Helper()
 	n.Thaw()
 	n.HealDisk()
 	n.Reconnect()
-	err := within(func() error { n.n.Stop(); return nil })
-	n.kill() // what is left of it: connections that still close
+	err := n.c.within(func() error { n.n.Stop(); return nil })
+	n.Kill() // ends the connections that are still closing
 	if err != nil {
 		n.c.t.Fatalf("ottlatest: stop node %d: %v", n.ID(), err)
 	}
 }
 
-// Kill ends the node at once, as kill -9 does. Its connections are reset, and what it has written stays.
-func (n *Node) Kill() { n.kill() }
-
-func (n *Node) kill() {
+// Kill stops the node at once, like kill -9. Its connections break, and its written data stays.
+func (n *Node) Kill() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.frozen, n.badDisk = false, false
+	n.frozen = false
+	n.badDisk = false
+	n.endStall = nil
 	if n.life != nil {
 		n.n.Forget()
 		n.life.Kill()
 	}
 }
 
-// Freeze stops the node in the middle of what it does, as kill -STOP does: it still holds its connections and files, but does nothing,
-// until Thaw. Its clock goes on.
+// Freeze pauses the node until Thaw, like kill -STOP. Its connections stay open, and its clock
+// keeps running.
 func (n *Node) Freeze() { n.freeze(true) }
 
-// Thaw lets a frozen node go on, as kill -CONT does.
+// Thaw resumes a frozen node, like kill -CONT.
 func (n *Node) Thaw() { n.freeze(false) }
 
 func (n *Node) freeze(frozen bool) {
@@ -137,8 +169,8 @@ func (n *Node) freeze(frozen bool) {
 	}
 }
 
-// CutOff cuts the node off from these others, or, if none are named, from everybody, clients too. Nothing that is sent arrives, and no
-// connection breaks for it, until Reconnect. It outlasts restarts.
+// CutOff partitions the node from the given nodes or, without arguments, from all nodes and clients.
+// Connections stay open, but deliver nothing until Reconnect. The partition survives a restart.
 func (n *Node) CutOff(others ...*Node) {
 	if len(others) == 0 {
 		n.mu.Lock()
@@ -156,13 +188,13 @@ func (n *Node) cutOff(other *Node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cutFrom == nil {
-		n.cutFrom = map[*Node]bool{}
+		n.cutFrom = map[*nodeState]bool{}
 	}
-	n.cutFrom[other] = true
+	n.cutFrom[other.nodeState] = true
 	n.life.CutOff(other.addrs()...)
 }
 
-// Reconnect ends what CutOff began. What was sent meanwhile arrives then.
+// Reconnect undoes CutOff. The data that was sent meanwhile is then delivered.
 func (n *Node) Reconnect() {
 	n.mu.Lock()
 	others := n.cutFrom
@@ -171,7 +203,7 @@ func (n *Node) Reconnect() {
 	n.mu.Unlock()
 	for other := range others {
 		other.mu.Lock()
-		delete(other.cutFrom, n)
+		delete(other.cutFrom, n.nodeState)
 		other.life.Reconnect(n.addrs()...)
 		other.mu.Unlock()
 	}

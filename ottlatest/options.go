@@ -1,17 +1,20 @@
 package ottlatest
 
 import (
+	"fmt"
 	"log/slog"
 
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/cluster"
+	"github.com/ottla-io/ottla/internal/console"
 )
 
-// Option says what Start is to make.
+// Option configures the cluster that [Start] or [New] starts.
 type Option func(*options)
 
 type options struct {
 	brokers, controllers int
+	inMemory             bool
 	topics               []topic
 	settings             []cluster.Setting
 	security             cluster.Security
@@ -22,18 +25,46 @@ type options struct {
 type topic struct {
 	name       string
 	partitions int
+	settings   map[string]string
 }
 
-// Brokers asks for n brokers, with the ids 1 to n. Default: 1.
+func newOptions(opts []Option) (options, error) {
+	o := options{brokers: 1, level: slog.LevelError, settings: []cluster.Setting{
+		{Key: "offsets.topic.num.partitions", Value: "5"},
+		{Key: "transaction.state.log.num.partitions", Value: "5"},
+	}}
+	for _, opt := range opts {
+		opt(&o)
+	}
+	if o.controllers == 0 && o.brokers > 1 {
+		o.controllers = 1
+	}
+	for _, s := range o.settings {
+		if o.inMemory && s.Value != "" && (s.Key == "ottla.http.listener" || s.Key == console.ListenerKey) {
+			return o, fmt.Errorf("the setting %s needs a port; remove it or the option InMemory", s.Key)
+		}
+	}
+	return o, nil
+}
+
+// Brokers starts n brokers, with the IDs 1 to n. The default is 1.
 func Brokers(n int) Option { return func(o *options) { o.brokers = n } }
 
-// Controllers asks for n controllers in processes of their own, as it were, with ids from 101. Without it there is one: broker 1 if it is
-// the only broker, else a node of its own.
+// Controllers starts n dedicated controllers, with IDs from 101. By default, a single broker is its
+// own controller, and several brokers get one dedicated controller.
 func Controllers(n int) Option { return func(o *options) { o.controllers = n } }
 
-// Topic makes a topic before Start returns. Its replicas are on three brokers, or on as many as there are; it can be used at once.
-func Topic(name string, partitions int) Option {
-	return func(o *options) { o.topics = append(o.topics, topic{name, partitions}) }
+// InMemory replaces TCP with a network inside the process, so the cluster opens no port. Clients
+// must connect through [Cluster.DialContext]. The option is required inside a [testing/synctest]
+// bubble, and also works outside. The nodes still write to a temporary directory, but skip fsync.
+func InMemory() Option { return func(o *options) { o.inMemory = true } }
+
+// Topic creates a topic at startup, with up to three replicas.
+func Topic(name string, partitions int) Option { return TopicWith(name, partitions, nil) }
+
+// TopicWith is like [Topic], with topic settings such as "cleanup.policy".
+func TopicWith(name string, partitions int, settings map[string]string) Option {
+	return func(o *options) { o.topics = append(o.topics, topic{name, partitions, settings}) }
 }
 
 // Setting sets a key of server.properties on all nodes, such as ("min.insync.replicas", "2").
@@ -41,5 +72,6 @@ func Setting(key, value string) Option {
 	return func(o *options) { o.settings = append(o.settings, cluster.Setting{Key: key, Value: value}) }
 }
 
-// LogLevel sets from which level on the nodes' logs go to the output of the test. Default: slog.LevelError.
+// LogLevel sets the lowest level that the nodes log to the test's output. The default is
+// [slog.LevelError].
 func LogLevel(level slog.Level) Option { return func(o *options) { o.level = level } }

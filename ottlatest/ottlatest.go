@@ -1,102 +1,50 @@
 package ottlatest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
-	"os"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/cluster"
-	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/cluster/inject"
+	"github.com/ottla-io/ottla/internal/env/memnet"
 )
 
-// patience bounds what takes milliseconds on a machine that has time for it.
-const patience = time.Minute
-
-// Cluster is a running cluster. Its methods end the test with t.Fatal where something does not work, and so belong to its goroutine.
+// Cluster is a test's handle on a running cluster. Its methods fail the test with t.Fatal, so call
+// them from the test's goroutine. Any goroutine may call Addrs, BootstrapServers and the dialers.
 type Cluster struct {
-	t     testing.TB
-	c     *cluster.Cluster
+	*clusterState
+	t     reporter
 	nodes []*Node
 }
 
-// Start makes a cluster, and returns when all nodes and topics can be used. It ends with the test.
-func Start(t testing.TB, opts ...Option) *Cluster {
-	t.Helper()
-	o := options{brokers: 1, level: slog.LevelError}
-	for _, opt := range opts {
-		opt(&o)
-	}
-	if o.controllers == 0 && o.brokers > 1 {
-		o.controllers = 1
-	}
-	dir, err := os.MkdirTemp("", "ottlatest-")
+// clusterState is what all handles on a cluster share.
+type clusterState struct {
+	c         *cluster.Cluster
+	owner     testing.TB // the test that called Start; nil after New
+	dir       string
+	log       *slog.Logger
+	memory    *memnet.Network // nil without InMemory
+	inBubble  bool
+	rules     inject.Rules
+	lastCrash atomic.Pointer[error]
+}
+
+// check fails the test if err is not nil.
+func (c *Cluster) check(err error) {
+	c.t.Helper()
 	if err != nil {
-		t.Fatalf("ottlatest: %v", err)
-	}
-	c := &Cluster{t: t}
-	t.Cleanup(func() {
-		c.Close()
-		if err := os.RemoveAll(dir); err != nil {
-			t.Errorf("ottlatest: remove the cluster's folder: %v", err)
-		}
-	})
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: o.level}))
-	c.c, err = cluster.New(cluster.Options{
-		Dir: dir, Brokers: o.brokers, Controllers: o.controllers, Security: o.security,
-		Settings: append([]cluster.Setting{{Key: "offsets.topic.num.partitions", Value: "5"}, {Key: "transaction.state.log.num.partitions", Value: "5"}}, o.settings...),
-		Logger:   func(n *cluster.Node) *slog.Logger { return log.With("node", n.ID) },
-		Env:      func(n *cluster.Node, o real.Options) env.Env { return c.node(n).begin(o) },
-		OnFault:  func(n *cluster.Node, err error) { c.node(n).fault(err) },
-	})
-	if err != nil {
-		t.Fatalf("ottlatest: %v", err)
-	}
-	for _, n := range c.c.Nodes {
-		c.nodes = append(c.nodes, &Node{c: c, n: n})
-	}
-	if err := within(c.c.Start); err != nil {
-		t.Fatalf("ottlatest: start: %v", err)
-	}
-	c.createACLs(o.acls)
-	for _, topic := range o.topics {
-		c.CreateTopic(topic.name, topic.partitions)
-	}
-	return c
-}
-
-// within calls something that may hang.
-func within(fn func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- fn() }()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(patience):
-		return fmt.Errorf("it was not done after %v", patience)
+		c.t.Fatalf("ottlatest: %v", err)
 	}
 }
 
-func (c *Cluster) node(n *cluster.Node) *Node {
-	i := slices.IndexFunc(c.nodes, func(m *Node) bool { return m.n == n })
-	return c.nodes[i]
-}
-
-// Close ends the cluster, as the end of the test does: all nodes at once, as what they would write is thrown away anyway.
-func (c *Cluster) Close() {
-	for _, n := range c.nodes {
-		n.kill()
-	}
-	if c.c != nil {
-		c.c.Close()
-	}
-}
-
-// Addrs are the brokers' addresses, host:port, running or not.
+// Addrs returns the host:port of each broker, whether or not it is running.
 func (c *Cluster) Addrs() []string {
 	var addrs []string
 	for _, n := range c.Brokers() {
@@ -105,55 +53,66 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// BootstrapServers are the brokers' addresses in one string, as many clients want them.
+// BootstrapServers returns the brokers' addresses, separated by commas.
 func (c *Cluster) BootstrapServers() string { return strings.Join(c.Addrs(), ",") }
 
-// Brokers are the brokers in the order of their ids.
+// DialContext connects to a node's address, like [net.Dialer.DialContext]. It is the only way to
+// reach a cluster with the option [InMemory]; without that option it dials TCP. It does not start
+// TLS: that is left to the client, or to [Cluster.DialTLSContext].
+func (c *Cluster) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	if err := c.checkBubble(); err != nil {
+		return nil, fmt.Errorf("ottlatest: %w", err)
+	}
+	if c.memory == nil {
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	if network != "tcp" && network != "tcp4" {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: net.UnknownNetworkError(network)}
+	}
+	return c.memory.Dial(ctx, addr)
+}
+
+// Brokers returns the brokers, sorted by ID.
 func (c *Cluster) Brokers() []*Node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return !n.n.Broker })
 }
 
-// Controllers are the controllers in the order of their ids.
+// Controllers returns the controllers, sorted by ID.
 func (c *Cluster) Controllers() []*Node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return !n.n.Controller })
 }
 
-// Node is the node with an id.
+// Node returns the node with the given ID.
 func (c *Cluster) Node(id int32) *Node {
 	c.t.Helper()
+	n := c.findNode(id)
+	if n == nil {
+		c.t.Fatalf("ottlatest: there is no node %d", id)
+	}
+	return n
+}
+
+func (c *Cluster) findNode(id int32) *Node {
 	for _, n := range c.nodes {
 		if n.ID() == id {
 			return n
 		}
 	}
-	c.t.Fatalf("ottlatest: there is no node %d", id)
 	return nil
 }
 
-// ActiveController waits until the controllers that answer have a leader, and returns it.
+// ActiveController waits until a responsive controller leads the quorum, and returns it.
 func (c *Cluster) ActiveController() *Node {
 	c.t.Helper()
 	var found *Node
-	c.eventually("find the active controller", func() error {
+	c.check(c.retry("find the active controller", func() error {
 		for _, n := range c.Controllers() {
-			if id, ok := n.n.Leader(); ok && id == n.ID() && n.answers() {
+			if id, ok := n.n.Leader(); ok && id == n.ID() && n.isResponsive() {
 				found = n
 				return nil
 			}
 		}
-		return fmt.Errorf("no controller leads")
-	})
+		return errors.New("no responsive controller leads the quorum")
+	}))
 	return found
-}
-
-// eventually repeats something until it gives no error.
-func (c *Cluster) eventually(what string, try func() error) {
-	c.t.Helper()
-	var err error
-	for start := time.Now(); time.Since(start) < patience; time.Sleep(time.Millisecond) {
-		if err = try(); err == nil {
-			return
-		}
-	}
-	c.t.Fatalf("ottlatest: %s: %v", what, err)
 }

@@ -1,16 +1,20 @@
 package ottlatest
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/cluster"
+	"github.com/ottla-io/ottla/internal/env/memnet"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -29,7 +33,7 @@ func User(name, password string) Option {
 	}
 }
 
-// Resource is what an ACL is about. A name that ends in * is a prefix.
+// Resource is what an ACL applies to. A name that ends in * is a prefix.
 type Resource struct {
 	resourceType int8
 	name         string
@@ -72,13 +76,44 @@ func withACL(permission int8, user, operation string, r Resource) Option {
 // TLSConfig returns a client configuration that trusts a cluster with the option TLS.
 func (c *Cluster) TLSConfig() *tls.Config {
 	c.t.Helper()
+	config, err := c.tlsConfig()
+	c.check(err)
+	return config
+}
+
+func (c *Cluster) tlsConfig() (*tls.Config, error) {
 	authority, err := os.ReadFile(filepath.Join(c.c.Dir(), cluster.AuthorityFile))
 	if err != nil {
-		c.t.Fatalf("ottlatest: TLSConfig needs the option TLS: %v", err)
+		return nil, fmt.Errorf("the cluster needs the option TLS: %w", err)
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(authority)
-	return &tls.Config{RootCAs: roots}
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(authority)
+	if c.memory != nil {
+		config.ServerName = memnet.Host
+	}
+	return config, nil
+}
+
+// DialTLSContext is [Cluster.DialContext] followed by a TLS handshake, which times out after ten
+// seconds. It is for clients that leave TLS to a custom dialer, as franz-go does.
+func (c *Cluster) DialTLSContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	config, err := c.tlsConfig()
+	if err != nil {
+		return nil, fmt.Errorf("ottlatest: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	conn, err := c.DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	config.ServerName, _, _ = net.SplitHostPort(addr) // the dial has checked addr
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, &net.OpError{Op: "dial", Net: network, Addr: conn.RemoteAddr(), Err: err}
+	}
+	return secured, nil
 }
 
 // ClientFile returns the path of a properties file with which Java clients and tools connect as
@@ -86,13 +121,11 @@ func (c *Cluster) TLSConfig() *tls.Config {
 func (c *Cluster) ClientFile() string { return c.c.ClientFile() }
 
 // createACLs returns when all nodes enforce the ACLs.
-func (c *Cluster) createACLs(bindings []acl.Binding) {
-	c.t.Helper()
+func (c *Cluster) createACLs(bindings []acl.Binding) error {
 	if len(bindings) == 0 {
-		return
+		return nil
 	}
-	const version = 3
-	k, create := newClient(), protocol.NewCreateAclsRequest()
+	k, create := c.newClient(), protocol.NewCreateAclsRequest()
 	defer k.close()
 	for _, b := range bindings {
 		create.Creations = append(create.Creations, protocol.CreateAclsRequestAclCreation{
@@ -100,19 +133,19 @@ func (c *Cluster) createACLs(bindings []acl.Binding) {
 			Principal: b.Principal, Host: b.Host, Operation: b.Operation, PermissionType: b.Permission,
 		})
 	}
-	created, err := send[*protocol.CreateAclsResponse](k, c.Brokers()[0], create, version)
+	created, err := send[*protocol.CreateAclsResponse](k, c.Brokers()[0], create)
 	if err != nil {
-		c.t.Fatalf("ottlatest: create the ACLs: %v", err)
+		return fmt.Errorf("create the ACLs: %w", err)
 	}
 	for i, r := range created.Results {
 		if r.ErrorCode != kerr.None {
-			c.t.Fatalf("ottlatest: %s: %s", bindings[i], kerr.Name(r.ErrorCode))
+			return fmt.Errorf("%s: %s", bindings[i], kerr.Name(r.ErrorCode))
 		}
 	}
 	all := &protocol.DescribeAclsRequest{ResourceTypeFilter: acl.ResourceAny, PatternTypeFilter: acl.PatternAny, Operation: acl.OperationAny, PermissionType: acl.PermissionAny}
 	for _, n := range c.nodes {
-		c.eventually("wait for the ACLs", func() error {
-			resp, err := send[*protocol.DescribeAclsResponse](k, n, all, version)
+		err := c.retry("wait for the ACLs", func() error {
+			resp, err := send[*protocol.DescribeAclsResponse](k, n, all)
 			if err != nil {
 				return err
 			}
@@ -125,5 +158,9 @@ func (c *Cluster) createACLs(bindings []acl.Binding) {
 			}
 			return nil
 		})
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/memnet"
+	"github.com/ottla-io/ottla/internal/env/process"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/server"
@@ -27,6 +29,9 @@ type Options struct {
 	Brokers, Controllers int
 	// Port is that of the first broker; the other brokers follow, and then the controllers. 0 = any free ones.
 	Port int
+	// Memory, if set, replaces TCP and Port. Such a cluster cannot outlive its process, so it is
+	// formatted without fsync.
+	Memory *memnet.Network
 	// Settings go into the server.properties of each node, and win over what stands there by itself.
 	Settings []Setting
 	// Resources are those of the process; the default limits of the nodes follow from them.
@@ -76,7 +81,7 @@ func New(o Options) (*Cluster, error) {
 	if c.shape(); o.Lab {
 		c.lab = newLab(c)
 	}
-	e := real.New(real.Options{})
+	e := process.New(real.Options{}, process.Options{NoFsync: o.Memory != nil})
 	found, err := c.find(e.FS())
 	if err == nil && !found {
 		err = c.create(e)
@@ -137,7 +142,7 @@ func (c *Cluster) find(fsys env.FS) (bool, error) {
 }
 
 // create chooses ports, writes the configurations and formats the folders.
-func (c *Cluster) create(e *real.Env) error {
+func (c *Cluster) create(e env.Env) error {
 	if err := c.choosePorts(); err != nil {
 		return err
 	}
@@ -181,6 +186,8 @@ func (c *Cluster) choosePorts() (err error) {
 	choose := func() (addr string) {
 		switch {
 		case err != nil:
+		case c.o.Memory != nil:
+			addr = c.o.Memory.Reserve()
 		case next > 0:
 			addr = "127.0.0.1:" + strconv.Itoa(next)
 			err = c.ports.ReserveAddr(addr)
@@ -242,6 +249,17 @@ func (c *Cluster) Close() {
 		})
 	}
 	_ = c.ports.Close()
+	if c.o.Memory != nil {
+		c.o.Memory.Close()
+	}
+}
+
+// EnvOptions returns the options of an env on the cluster's network.
+func (c *Cluster) EnvOptions() real.Options {
+	if c.o.Memory != nil {
+		return real.Options{Listen: c.o.Memory.Listen, Dial: c.o.Memory.Dial}
+	}
+	return real.Options{Listen: c.ports.Listen}
 }
 
 // Dir is the folder that holds those of the nodes.

@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
@@ -49,24 +46,6 @@ type lab struct {
 type subject struct {
 	env        *process.Env
 	state, err string
-	dead       atomic.Bool
-}
-
-// untilKilled drops the errors that a killed node logs while its goroutines end.
-type untilKilled struct {
-	slog.Handler
-	dead *atomic.Bool
-}
-
-func (h untilKilled) Handle(ctx context.Context, r slog.Record) error {
-	if h.dead.Load() {
-		return nil
-	}
-	return h.Handler.Handle(ctx, r)
-}
-
-func (h untilKilled) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return untilKilled{h.Handler.WithAttrs(attrs), h.dead}
 }
 
 // newLab gives the nodes envs that can be frozen and killed.
@@ -77,10 +56,7 @@ func newLab(c *Cluster) *lab {
 	}
 	c.o.Env = func(n *Node, o real.Options) env.Env { // under mu, or before there is a console
 		s := l.subjects[n.ID]
-		if o.Logger != nil {
-			o.Logger = slog.New(untilKilled{o.Logger.Handler(), &s.dead})
-		}
-		s.env = process.New(o)
+		s.env = process.New(o, process.Options{})
 		return s.env
 	}
 	if onFault := c.o.OnFault; onFault != nil {
@@ -189,7 +165,6 @@ func (l *lab) finish(n *Node, s *subject, state string, wait func() error) {
 }
 
 func (s *subject) kill(n *Node, state string) {
-	s.dead.Store(true)
 	if n.Forget(); s.env != nil {
 		s.env.Kill()
 	}

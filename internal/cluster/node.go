@@ -8,7 +8,6 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
@@ -89,7 +88,7 @@ func (n *Node) launch() (wait func() error) {
 
 // open begins a life.
 func (n *Node) open(report func(error)) (*life, error) {
-	o := real.Options{Listen: n.c.ports.Listen}
+	o := n.c.EnvOptions()
 	if n.c.o.Logger != nil {
 		o.Logger = n.c.o.Logger(n)
 	}

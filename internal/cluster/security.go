@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/memnet"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security/certs"
 )
@@ -83,7 +84,11 @@ func (p *plan) addTLS(fsys env.FS) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	keys, err := authority.Issue("localhost", notAfter, "localhost", "127.0.0.1")
+	hosts := []string{"localhost", "127.0.0.1"}
+	if p.o.Memory != nil {
+		hosts = append(hosts, memnet.Host)
+	}
+	keys, err := authority.Issue("localhost", notAfter, hosts...)
 	if err != nil {
 		return "", err
 	}

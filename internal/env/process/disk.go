@@ -29,7 +29,7 @@ func (f *fileSystem) Usage(dir string) (total, usable int64, err error) {
 func (g *gate) awaitWritable() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for (g.frozen || g.diskHung) && !g.killed {
+	for (g.frozen || g.diskHung) && !g.killed && !g.inBubble {
 		g.changed.Wait()
 	}
 	return !g.killed

@@ -5,6 +5,8 @@ import "sync"
 // gate is the point that every callback of a node passes before it runs. It blocks the callbacks
 // while the node is frozen or cut off from the network, and drops them after a kill.
 type gate struct {
+	inBubble bool // see bubble.go
+
 	mu       sync.Mutex
 	changed  sync.Cond
 	frozen   bool
@@ -17,8 +19,8 @@ type gate struct {
 	sending  int             // outgoing frames that have been neither written nor dropped
 }
 
-func newGate() *gate {
-	g := &gate{cutAddrs: map[string]bool{}}
+func newGate(inBubble bool) *gate {
+	g := &gate{inBubble: inBubble, cutAddrs: map[string]bool{}}
 	g.changed.L = &g.mu
 	return g
 }
@@ -46,8 +48,11 @@ func (g *gate) leave() {
 }
 
 // run calls fn once the node is not frozen, unless the node was killed.
-func (g *gate) run(fn func()) {
-	if g.enter(nil) {
+func (g *gate) run(fn func()) { g.runUnblocked(nil, fn) }
+
+// runUnblocked is like run, and also waits while blocked is set and returns true.
+func (g *gate) runUnblocked(blocked func() bool, fn func()) {
+	if g.enter(blocked) {
 		defer g.leave()
 		fn()
 	}
@@ -58,7 +63,7 @@ func (g *gate) run(fn func()) {
 func (g *gate) awaitThaw() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.frozen && !g.killed {
+	for g.frozen && !g.killed && !g.inBubble {
 		g.changed.Wait()
 	}
 	return !g.killed

@@ -18,11 +18,14 @@ type network struct {
 // Listen accepts connections. A frozen node accepts them but does not respond.
 func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn) env.Handler) (env.Listener, error) {
 	inner, err := n.inner.Listen(addr, o, func(c env.Conn) env.Handler {
-		k := n.e.newConn("")
-		if k == nil {
+		k := &conn{Conn: c, e: n.e, out: c}
+		if intercept := n.e.opts.Intercept; intercept != nil {
+			k.interceptor = intercept(c.(Socket))
+			k.out = k.interceptor
+		}
+		if !k.register() {
 			return nil
 		}
-		k.Conn = c
 		h := &handler{k: k}
 		if !n.e.gate.enter(k.isCutOff) {
 			k.finish()
@@ -54,15 +57,16 @@ func (l *listener) Close() error {
 
 // Dial connects to addr. A dead node gets a connection that drops every frame.
 func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
-	k := n.e.newConn(addr)
-	if k == nil {
-		return &conn{Conn: deadConn{}, e: n.e}
-	}
-	// Hold k.mu until k.Conn is set. The handler may be called before Dial returns, and waits for
+	k := &conn{e: n.e, addr: addr}
+	// Hold k.mu until k.Conn is set. The handler and Kill may run before Dial returns, and wait for
 	// the lock in awaitDial.
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if !k.register() {
+		return deadConn{}
+	}
 	k.Conn = n.inner.Dial(addr, o, &handler{Handler: h, k: k})
+	k.out = k.Conn
 	return k
 }
 
@@ -74,20 +78,29 @@ type conn struct {
 	closed  chan struct{} // closed by finish
 	closing bool          // guarded by gate.mu
 
+	hasFetched  bool        // the node has sent a Fetch; guarded by gate.mu
+	interceptor Interceptor // may be nil
+	out         output      // the interceptor, or else Conn
+
 	mu         sync.Mutex
 	heldFrames []env.Outgoing // frames held back while the connection is cut off
 }
 
-// newConn registers a connection. It returns nil if the node is dead.
-func (e *Env) newConn(addr string) *conn {
-	k := &conn{e: e, addr: addr, closed: make(chan struct{})}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.dead {
-		return nil
+type output interface {
+	Send(env.Outgoing)
+	Close()
+}
+
+// register makes a connection known to Kill. It returns false if the node is dead.
+func (k *conn) register() bool {
+	k.closed = make(chan struct{})
+	k.e.mu.Lock()
+	defer k.e.mu.Unlock()
+	if k.e.dead {
+		return false
 	}
-	e.conns[k] = struct{}{}
-	return k
+	k.e.conns[k] = struct{}{}
+	return true
 }
 
 // isCutOff reports whether the connection's traffic is blocked. The caller holds gate.mu.
@@ -97,7 +110,7 @@ func (k *conn) isCutOff() bool {
 
 // finish unregisters a closed connection and drops its held frames.
 func (k *conn) finish() {
-	k.e.gate.update(func() { k.closing = true })
+	k.Close()
 	k.e.mu.Lock()
 	delete(k.e.conns, k)
 	k.e.mu.Unlock()
@@ -128,6 +141,7 @@ func (k *conn) Send(o env.Outgoing) {
 	}
 	g.mu.Lock()
 	g.sending++
+	k.noteFetch(o)
 	held := k.isCutOff() && !g.killed
 	if held {
 		k.mu.Lock()
@@ -137,7 +151,7 @@ func (k *conn) Send(o env.Outgoing) {
 	g.mu.Unlock()
 	if !held {
 		k.flush()
-		k.Conn.Send(o)
+		k.out.Send(o)
 	}
 }
 
@@ -146,7 +160,7 @@ func (k *conn) flush() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, o := range k.heldFrames {
-		k.Conn.Send(o)
+		k.out.Send(o)
 	}
 	k.heldFrames = nil
 }
@@ -154,7 +168,7 @@ func (k *conn) flush() {
 // Close closes the connection, even while it is cut off.
 func (k *conn) Close() {
 	k.e.gate.update(func() { k.closing = true })
-	k.Conn.Close()
+	k.out.Close()
 }
 
 // handler passes a connection's events to the node, but holds them back while the node is frozen or
@@ -173,7 +187,17 @@ func (h *handler) Opened(env.Conn) {
 }
 
 func (h *handler) Message(_ env.Conn, b *env.Buffer) {
-	if !h.k.e.gate.enter(h.k.isCutOff) {
+	if h.k.interceptor == nil {
+		h.deliver(b)
+		return
+	}
+	h.k.e.gate.runUnblocked(h.k.isCutOff, func() {}) // the interceptor sees only what reaches the node
+	h.k.interceptor.Request(b, h.deliver)
+}
+
+func (h *handler) deliver(b *env.Buffer) {
+	blocked := func() bool { return h.k.isCutOff() || h.k.e.gate.holdsAppends() && h.k.frameAppends(b.B) }
+	if !h.k.e.gate.enter(blocked) {
 		b.Release()
 		return
 	}

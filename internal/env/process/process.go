@@ -18,6 +18,7 @@ var ErrKilled = errors.New("the node was killed")
 // Env implements env.Env for one incarnation of a node.
 type Env struct {
 	*real.Env
+	opts Options
 	gate *gate // blocks callbacks while the node is frozen, and drops them after Kill
 
 	mu     sync.Mutex
@@ -31,8 +32,11 @@ var _ env.Env = (*Env)(nil)
 
 // New creates the environment of one incarnation. It passes a panic in a callback to o.OnPanic,
 // unless the node has already been killed.
-func New(o real.Options) *Env {
-	e := &Env{gate: newGate(), queues: map[env.Queue]struct{}{}, open: map[io.Closer]struct{}{}, conns: map[*conn]struct{}{}}
+func New(o real.Options, opts Options) *Env {
+	e := &Env{
+		opts: opts, gate: newGate(opts.InBubble),
+		queues: map[env.Queue]struct{}{}, open: map[io.Closer]struct{}{}, conns: map[*conn]struct{}{},
+	}
 	if onPanic := o.OnPanic; onPanic != nil {
 		o.OnPanic = func(where string, reason any, stack []byte) {
 			if !e.killed() {
@@ -134,6 +138,14 @@ func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool {
 	return h.Handler.Enabled(ctx, l) && !h.e.killed()
 }
 
+// Handle checks again, because a node's own log levels bypass Enabled.
+func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
+	if h.e.killed() {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
 func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &logHandler{h.Handler.WithAttrs(attrs), h.e}
 }
@@ -169,20 +181,24 @@ func (e *Env) NewQueue(name string) env.Queue {
 	} else {
 		e.queues[q] = struct{}{}
 	}
-	return &queue{q, e}
+	if queueAppends(name) {
+		return &queue{q, e, e.gate.holdsAppends}
+	}
+	return &queue{q, e, nil}
 }
 
 type queue struct {
 	env.Queue
-	e *Env
+	e       *Env
+	blocked func() bool // may be nil
 }
 
 func (q *queue) Post(name string, fn func()) {
-	q.Queue.Post(name, func() { q.e.gate.run(fn) })
+	q.Queue.Post(name, func() { q.e.gate.runUnblocked(q.blocked, fn) })
 }
 
 func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
-	return q.Queue.After(d, name, func() { q.e.gate.run(fn) })
+	return q.Queue.After(d, name, func() { q.e.gate.runUnblocked(q.blocked, fn) })
 }
 
 func (q *queue) Close(done func()) {

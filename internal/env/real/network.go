@@ -11,8 +11,9 @@ import (
 )
 
 type network struct {
-	env  *Env
-	open func(addr string) (net.Listener, error)
+	env        *Env
+	open       func(addr string) (net.Listener, error)
+	customDial func(ctx context.Context, addr string) (net.Conn, error) // nil for TCP
 
 	lookups dnsFallback
 }
@@ -140,8 +141,19 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	return k
 }
 
+func (n *network) connect(ctx context.Context, addr string, o env.DialOptions) (net.Conn, error) {
+	if n.customDial == nil {
+		return n.lookups.connect(ctx, addr, o.ReceiveBuffer, n.env.logger)
+	}
+	c, err := n.customDial(ctx, addr)
+	if isRefused(err) {
+		return nil, env.Refused(err)
+	}
+	return c, err
+}
+
 func (n *network) dial(ctx context.Context, addr string, o env.DialOptions) (net.Conn, error) {
-	c, err := n.lookups.connect(ctx, addr, o.ReceiveBuffer, n.env.logger)
+	c, err := n.connect(ctx, addr, o)
 	if t, ok := c.(*net.TCPConn); ok && o.ResetOnClose {
 		_ = t.SetLinger(0) // fails only if the connection is broken already
 	}

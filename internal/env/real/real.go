@@ -7,6 +7,7 @@
 package real
 
 import (
+	"context"
 	crand "crypto/rand"
 	"crypto/x509"
 	"fmt"
@@ -31,6 +32,8 @@ type Options struct {
 	OnPanic func(where string, reason any, stack []byte)
 	// Listen opens a TCP listener. Default: net.Listen.
 	Listen func(addr string) (net.Listener, error)
+	// Dial replaces the name lookup and the TCP connect of outbound connections.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// StoreAuthorities are trusted, beside the system's, for the certificate of an S3 server.
 	StoreAuthorities []*x509.Certificate
 }
@@ -62,7 +65,7 @@ func New(o Options) *Env {
 			os.Exit(1)
 		}
 	}
-	e.net = &network{env: e, open: o.Listen}
+	e.net = &network{env: e, open: o.Listen, customDial: o.Dial}
 	if e.net.open == nil {
 		e.net.open = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 	}
