@@ -10,8 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
+	"strings"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
@@ -95,7 +99,7 @@ func (a *azure) delete(ctx context.Context, key string) error {
 func (a *azure) list(ctx context.Context, l listing, found func(env.ObjectInfo) bool) error {
 	options := &container.ListBlobsFlatOptions{Prefix: &l.prefix, MaxResults: new(int32(l.pageSize) + 1)}
 	if l.after > l.prefix {
-		options.StartFrom = &l.after
+		ctx = context.WithValue(ctx, startFrom{}, l.after)
 	}
 	for pages := a.container.NewListBlobsFlatPager(options); pages.More(); {
 		page, err := pages.NextPage(ctx)
@@ -115,6 +119,18 @@ func (a *azure) list(ctx context.Context, l listing, found func(env.ObjectInfo) 
 		}
 	}
 	return nil
+}
+
+// startFrom adds the parameter of that name to a listing's first request, from the request's context.
+// The SDK's pager drops its own option StartFrom, so each listing would begin at the first key.
+type startFrom struct{}
+
+func (startFrom) Do(req *policy.Request) (*http.Response, error) {
+	raw := req.Raw()
+	if key, ok := raw.Context().Value(startFrom{}).(string); ok && !raw.URL.Query().Has("marker") {
+		raw.URL.RawQuery += "&startFrom=" + strings.ReplaceAll(url.QueryEscape(key), "+", "%20")
+	}
+	return req.Next()
 }
 
 // classifyAzure turns an error of the SDK into one of env.ObjectStore, or into one line without a secret.

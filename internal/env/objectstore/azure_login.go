@@ -24,6 +24,7 @@ var noRetries = policy.RetryOptions{MaxRetries: -1}
 // logIn returns a client with the credentials that the options name, or else with the process's identity.
 func (a *azure) logIn(o env.ObjectStoreOptions) (*container.Client, error) {
 	login, options := o.Azure, &container.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: a.client, Retry: noRetries}}
+	options.PerCallPolicies = []policy.Policy{startFrom{}}
 	if login.ConnectionString != "" {
 		client, err := container.NewClientFromConnectionString(login.ConnectionString, o.Bucket, options)
 		if err == nil {
@@ -73,7 +74,7 @@ func (a *azure) identity() (azcore.TokenCredential, error) {
 		return azidentity.NewWorkloadIdentityCredential(&azidentity.WorkloadIdentityCredentialOptions{ClientOptions: options, DisableInstanceDiscovery: true})
 	}
 	// The endpoint of a managed identity is local and speaks plain HTTP, so a proxy would see the token.
-	options.Transport = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: tokenTimeout}
+	options.Transport = &http.Client{Transport: tokenRetries{&http.Transport{DisableKeepAlives: true}}, Timeout: tokenTimeout}
 	managed := &azidentity.ManagedIdentityCredentialOptions{ClientOptions: options}
 	if id := os.Getenv("AZURE_CLIENT_ID"); id != "" {
 		managed.ID = azidentity.ClientID(id)

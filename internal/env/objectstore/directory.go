@@ -26,6 +26,7 @@ type directory struct {
 	fsys env.FS
 	root string
 
+	cleanup  sync.Once
 	renaming sync.Mutex // spares the writers of one process the polling for the file lock
 }
 
@@ -39,6 +40,7 @@ func (d *directory) path(key string) string { return filepath.Join(d.root, filep
 
 func (d *directory) put(r request, body *io.SectionReader, ifAbsent bool) (err error) {
 	if ifAbsent {
+		d.cleanup.Do(d.removeAbandonedUploads)
 		temporary := path.Join(uploadsDir, rand.Text())
 		if err = d.write(r, temporary, body); err == nil {
 			err = r.call(func(a attempt) error { return fileError(d.renameIfAbsent(a.ctx, temporary, r.key)) })
@@ -60,6 +62,18 @@ func (d *directory) put(r request, body *io.SectionReader, ifAbsent bool) (err e
 		}
 		return err
 	}), err)
+}
+
+// removeAbandonedUploads removes the temporary files of killed writers. An upload that still runs
+// after so long without a write fails at its rename.
+func (d *directory) removeAbandonedUploads() {
+	entries, _ := d.fsys.ReadDir(d.path(uploadsDir)) // the upload reports a broken directory
+	for _, e := range entries {
+		key := path.Join(uploadsDir, e.Name())
+		if info, err := e.Info(); err == nil && key != uploadsLock && time.Since(info.ModTime()) > keepAliveTimeout {
+			_ = d.fsys.Remove(d.path(key)) // the next process tries again
+		}
+	}
 }
 
 // write writes and fsyncs the file of a key.

@@ -18,6 +18,9 @@ import (
 // tokenTimeout bounds a request for an access token.
 const tokenTimeout = 10 * time.Second
 
+// idleConnections covers the requests that a restore has in flight, so that it reuses its connections.
+const idleConnections = 128
+
 // httpBackend is what the backends for Azure and Google share.
 type httpBackend struct {
 	transport *http.Transport
@@ -25,7 +28,6 @@ type httpBackend struct {
 }
 
 func newHTTPBackend(authorities []*x509.Certificate) httpBackend {
-	const idleConnections = 16
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
 		DisableCompression: true, MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: time.Minute,
@@ -38,7 +40,33 @@ func newHTTPBackend(authorities []*x509.Certificate) httpBackend {
 
 // tokenClient returns a client for an identity provider.
 func (b httpBackend) tokenClient() *http.Client {
-	return &http.Client{Transport: b.transport, Timeout: tokenTimeout}
+	return &http.Client{Transport: tokenRetries{b.transport}, Timeout: tokenTimeout}
+}
+
+// tokenRetries repeats a request to an identity provider that is overloaded or drops the connection.
+// The libraries report that like wrong credentials, which no caller retries.
+type tokenRetries struct{ http.RoundTripper }
+
+func (t tokenRetries) RoundTrip(req *http.Request) (*http.Response, error) {
+	for n := 1; ; n++ {
+		resp, err := t.RoundTripper.RoundTrip(req)
+		isTransient := err != nil || resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests
+		if !isTransient || n == maxAttempts || req.Body != nil && req.GetBody == nil {
+			return resp, err
+		}
+		if err == nil {
+			_ = resp.Body.Close() // nothing reads the refusal
+		}
+		if err := sleep(req.Context(), minBackoff<<n); err != nil {
+			return nil, err
+		}
+		req = req.Clone(req.Context())
+		if req.Body != nil {
+			if req.Body, err = req.GetBody(); err != nil {
+				return nil, err
+			}
+		}
+	}
 }
 
 // abortUploads has nothing to do: both services discard an unfinished upload after a week.

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -51,7 +52,8 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions, authorities []*x509.C
 	if s.transport, err = minio.DefaultTransport(options.Secure); err != nil {
 		return nil, err
 	}
-	options.Transport = keepAliveTransport{s.transport}
+	s.transport.MaxIdleConnsPerHost = idleConnections
+	options.Transport = regionFallback{keepAliveTransport{s.transport}, cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))}
 	if options.Secure {
 		s.transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
 		trust(s.transport.TLSClientConfig, authorities)
@@ -132,6 +134,10 @@ func (s *s3) classify(err error) error {
 		return env.ErrObjectMissing
 	case r.StatusCode == http.StatusPreconditionFailed:
 		return env.ErrObjectExists
+	case r.StatusCode == http.StatusNotImplemented, r.Code == "NotImplemented":
+		return fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
+	case r.Code == "PermanentRedirect", r.Code == "AuthorizationHeaderMalformed":
+		return fmt.Errorf("%w (set s3.region to the bucket's region)", err)
 	case r.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		return env.ErrObjectShort
 	case r.StatusCode == http.StatusForbidden, r.StatusCode == http.StatusUnauthorized, r.Code == "ExpiredToken":
