@@ -219,6 +219,7 @@ var dependencies = map[string]struct {
 	"github.com/pierrec/lz4/v4":             {[]string{"record"}, "lz4 frames"},
 	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
 	"golang.org/x/text":                     {[]string{"config", "security/certs", "security/principal"}, "case mapping, normalization and UTF-8 repair as Java has them"},
+	"golang.org/x/term":                     {[]string{"cli/backup"}, "whether a person can answer a question"},
 	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
 	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},

@@ -157,7 +157,8 @@ func (k *cursor) store(batches []byte) error {
 			return err
 		}
 		if b.IsLegacy() || !source.IsFiller(b) {
-			c.LastEpoch, c.MaxTimestamp = b.LeaderEpoch(), max(c.MaxTimestamp, b.MaxTimestamp())
+			c.LastEpoch = b.LeaderEpoch()
+			c.MaxTimestamp = b.MaxTimestamp()
 		}
 		if c.Open, c.End = open, b.NextOffset(); marker != nil && k.isCurrent() {
 			markers = append(markers, *marker)

@@ -4,6 +4,6 @@
 // Package archive has the format, cut the rule for transactions, restore the way back, and upkeep
 // verification and expiry.
 //
-// Never changes the cluster, never overwrites or deletes an object, and keeps no state outside the store.
-// docs/design/backup.md lists the hazards.
+// Never changes the cluster, never overwrites or deletes an object of a checkpoint, and keeps no state
+// outside the store. docs/design/backup.md lists the hazards.
 package backup

@@ -27,7 +27,10 @@ const (
 func (r *round) readGroups() {
 	state := &r.checkpoint.State
 	listed, listErr := task.Await(r.task, func(done func([]source.Group, error)) { r.cluster.Groups(r.metadata, r.Groups, done) })
-	listErr = cmp.Or(listErr, r.checkCoordinators())
+	known := slices.DeleteFunc(state.Groups.Keys(), func(id string) bool { return state.Groups[id].IsShare || !r.Groups.MatchString(id) })
+	idle, idleErr := task.Await(r.task, func(done func([]source.Group, error)) { r.cluster.FindUnlisted(r.metadata, known, listed, done) })
+	listed = append(listed, idle...)
+	listErr = cmp.Or(listErr, idleErr, r.checkCoordinators())
 	commits, _ := task.Await(r.task, func(done func(map[string]source.Commits, error)) {
 		isWanted := func(topic string) bool { return state.Topics[topic] != nil }
 		r.cluster.Commits(r.metadata, listed, false /* stable */, isWanted, func(all map[string]source.Commits) { done(all, nil) })

@@ -45,8 +45,11 @@ type topic struct {
 // run reads what a consumer reads in the order that makes it consistent: an application must repeat input
 // rather than skip it, so the group offsets come before the end offsets.
 func (r *round) run() error {
-	if err := r.checkFence(); err != nil {
-		return err
+	isFirst := r.status.Checkpoints == 0
+	if !isFirst { // resume has just listed the checkpoints
+		if err := r.checkFence(); err != nil {
+			return err
+		}
 	}
 	r.checkpoint = &archive.Checkpoint{State: r.last.State.Plus(archive.State{}), Header: archive.Header{
 		Version: archive.Version, Number: r.highest + 1, Writer: r.name, IntervalMs: r.Interval.Milliseconds(),
@@ -55,6 +58,11 @@ func (r *round) run() error {
 	r.cut = cut.Cut{Producers: r.checkpoint.State.Producers, NowMs: r.checkpoint.FromMs}
 	if err := r.readTopics(); err != nil { // topics.go
 		return err
+	}
+	if isFirst {
+		if err := r.checkStore(); err != nil {
+			return err
+		}
 	}
 	r.readAccess()                          // access.go
 	r.readGroups()                          // groups.go
@@ -65,11 +73,15 @@ func (r *round) run() error {
 	r.copy(r.currentCursors(), r.task.Env.Monotonic()+budget) // fetch.go
 	r.copy(r.nextCursors(), r.started+min(r.Interval, longestCopying))
 	if err := r.finishUploads(); err != nil { // upload.go
+		r.discardUploads()
 		return err
 	}
 	r.decide()
 	previous := r.last
 	if err := r.commit(r.checkpoint); err != nil {
+		if r.task.Env.FS().IsNoSpace(err) { // unlike a request to a bucket, this write cannot succeed later
+			r.discardUploads()
+		}
 		return err
 	}
 	r.logChanges(previous)

@@ -77,9 +77,13 @@ func (r *round) ship(o *openObject) {
 	r.uploads.inFlight++
 	r.archive.Ensure(key, body, func(err error) {
 		r.task.Post(func() {
-			if r.uploads.inFlight--; err != nil {
+			r.uploads.inFlight--
+			if err != nil {
 				r.uploads.err = cmp.Or(r.uploads.err, fmt.Errorf("cannot store records: %w", err))
-			} else if r.status.Bytes += int64(len(body)); cap(body) == objectBytes {
+				return
+			}
+			r.status.Bytes += int64(len(body))
+			if cap(body) == objectBytes {
 				r.buffers = append(r.buffers, body[:0])
 			}
 		})
@@ -93,4 +97,19 @@ func (r *round) finishUploads() error {
 	}
 	r.task.Until(func() bool { return r.uploads.inFlight == 0 })
 	return r.uploads.err
+}
+
+// discardUploads deletes the objects of a failed attempt, so that retries do not fill the store. If
+// the writer may not delete, an expiry removes them later.
+func (r *round) discardUploads() {
+	if isStored, err := r.archive.Exists(archive.NumberedKey(archive.CheckpointPrefix, r.checkpoint.Number)); isStored || err != nil {
+		return
+	}
+	var keys []string
+	for _, o := range r.checkpoint.Objects {
+		keys = append(keys, o.Key)
+	}
+	if err := r.archive.DeleteAll(keys); err != nil && r.isNew("discard") {
+		r.logger.Info("The uploads of a failed checkpoint stay until ottla backup expire removes them", "cause", err)
+	}
 }

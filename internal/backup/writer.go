@@ -30,6 +30,8 @@ const (
 // ErrFenced means that another process writes to the store.
 var ErrFenced = errors.New("another backup writes to this store; stop one of the two, or give each its own prefix")
 
+var errStoredEarlier = errors.New("an earlier attempt has stored the checkpoint")
+
 // Options configure a backup.
 type Options struct {
 	Store     env.ObjectStore
@@ -46,6 +48,8 @@ type Options struct {
 	// FullCopyInterval is the age at which a compacted partition is copied anew, so that its history can expire.
 	FullCopyInterval time.Duration
 	Throttle         int64 // bytes per second; 0 for no limit
+	// IsSingleWriter is the operator's word that no other backup writes to a store which cannot fence one.
+	IsSingleWriter bool
 	// Once ends the backup at the first checkpoint that lacks nothing.
 	Once bool
 	// OnStatus is called on the task's queue after each attempt at a checkpoint.
@@ -189,6 +193,9 @@ func (w *writer) resume() error {
 // checkFence fails if the store's newest checkpoint is not the one that this writer knows or wrote. The
 // conditional put alone would miss a writer that has slept until its next number had expired.
 func (w *writer) checkFence() error {
+	if isNewest, err := w.isNewest(); isNewest || err != nil {
+		return err
+	}
 	highest, err := w.archive.Highest(archive.CheckpointPrefix)
 	switch {
 	case err != nil || highest == w.highest:
@@ -197,6 +204,27 @@ func (w *writer) checkFence() error {
 		return fatal{fmt.Errorf("checkpoint %d has vanished from the store; find out what deletes objects, and start the backup again", w.highest)}
 	}
 	return w.adopt(highest)
+}
+
+// isNewest reports whether the writer's last checkpoint exists and has no successor. It does not list the
+// checkpoints, which a directory would scan. An expiry stores its horizon before it deletes a successor.
+func (w *writer) isNewest() (bool, error) {
+	if hasSuccessor, err := w.archive.Exists(archive.NumberedKey(archive.CheckpointPrefix, w.highest+1)); hasSuccessor || err != nil {
+		return false, err
+	}
+	if horizon, err := w.archive.Highest(archive.HorizonPrefix); horizon > w.highest || err != nil {
+		return false, err
+	}
+	return w.archive.Exists(archive.NumberedKey(archive.CheckpointPrefix, w.highest))
+}
+
+// checkStore refuses a store in which two writers could overwrite each other's checkpoints.
+func (w *writer) checkStore() error {
+	if canFence, err := w.archive.HasConditionalWrites(); err != nil || canFence || w.IsSingleWriter {
+		return err
+	}
+	return errors.New("the store does not support conditional writes (If-None-Match), so two runs that overlap would corrupt the backup; " +
+		"use another store, or make sure that only one backup runs at a time and add --single-writer")
 }
 
 // adopt continues from a stored checkpoint whose put seemed to fail, if this writer has written it.
@@ -224,13 +252,18 @@ func (w *writer) commit(c *archive.Checkpoint) error {
 			c.Base, stored.Base, stored.State = w.base.Number, w.base.Number, differences
 		}
 	}
+	if w.IsSingleWriter { // the put may not notice another writer
+		if err := w.checkFence(); err != nil || w.highest >= c.Number {
+			return cmp.Or(err, errStoredEarlier)
+		}
+	}
 	object := stored.Encode()
 	err := task.Do(w.task, func(done func(error)) {
 		w.archive.Create(archive.NumberedKey(archive.CheckpointPrefix, c.Number), object, done)
 	})
 	if errors.Is(err, env.ErrObjectExists) {
 		if err = w.adopt(c.Number); err == nil && (w.last.TimeMs != c.TimeMs || w.last.Base != c.Base) {
-			err = errors.New("an earlier attempt has stored the checkpoint")
+			err = errStoredEarlier
 		}
 	}
 	if err != nil {

@@ -83,7 +83,9 @@ func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
 			status.Tails, err = s.tails(q.Origins)
 		}
 		if m != nil && q.Expiry {
-			m.addExpiry(status.Partitions, func() { done(status, err) })
+			m.addExpiry(status.Partitions, func() {
+				m.probeTier(status.Partitions, func() { done(status, err) })
+			})
 		} else {
 			done(status, err)
 		}
@@ -188,7 +190,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		func(next func(error)) {
 			if isNew {
 				change.Brokers = map[int32]int64{}
-				s.checkBrokers(change.Brokers, next)
+				s.checkBrokers(change.Brokers, spec.SkipsFenced && !spec.Failback, next)
 			} else {
 				next(nil)
 			}
@@ -322,11 +324,16 @@ func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, check
 }
 
 // checkBrokers fails unless every registered broker serves the Mirror API, and notes their epochs.
-func (s *Service) checkBrokers(epochs map[int32]int64, done func(error)) {
+func (s *Service) checkBrokers(epochs map[int32]int64, skipsFenced bool, done func(error)) {
 	brokers := slices.Collect(s.img.Cluster.Brokers())
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
 		b := brokers[i]
-		if epochs[b.ID] = b.Epoch; b.Fenced && b.ID != s.Config.NodeID { // just after a start, the image can still show this one as fenced
+		epochs[b.ID] = b.Epoch
+		isDown := b.Fenced && b.ID != s.Config.NodeID // just after a start, the image can still show this one as fenced
+		if isDown && skipsFenced {
+			next(nil)
+			return
+		} else if isDown {
 			next(invalid("broker %d is down, so it is unknown whether it can enforce a mirror; start or unregister it", b.ID))
 			return
 		}

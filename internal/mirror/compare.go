@@ -23,8 +23,8 @@ const (
 	planRetry    = 200 * time.Millisecond
 )
 
-// reading reads both clusters for one comparison, which package cutover makes. This file reads all that can
-// block a promotion, and compare_warnings.go the rest.
+// reading reads both clusters for one comparison, which package cutover makes. This file reads what each
+// attempt at a promotion needs, and compare_warnings.go the rest.
 type reading struct {
 	m     *mirror
 	named []string // sorted; none means the whole mirror
@@ -36,6 +36,7 @@ type reading struct {
 	topics   []*topic         // the mirror's, in any phase
 	// highWatermarks and logEnds are the source's.
 	highWatermarks, logEnds map[source.Partition]int64
+	recreatedEnds           map[source.Partition]int64 // of the topics that have replaced copied ones
 	clusters                cutover.Clusters
 	// deferred has, by topic, the settings that a planned promotion sets; see isDeferred.
 	deferred map[string]map[string]string
@@ -164,6 +165,13 @@ func (r *reading) readTopics(next func(error)) {
 			})
 		},
 		func(next func(error)) {
+			recreated := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return !t.isRecreated(r.metadata) })
+			r.link.Offsets(r.metadata, partitionsOf(recreated, r.metadata), source.Latest, func(ends map[source.Partition]int64, _ error) {
+				r.recreatedEnds = ends // a partition without one does not count as empty
+				next(nil)
+			})
+		},
+		func(next func(error)) {
 			shrunk := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return len(r.metadata.Topics[t.name].ShrunkISRs) == 0 })
 			r.link.Settings(r.metadata, namesOf(shrunk), []string{minISRSetting}, func(all map[string]source.Settings, err error) {
 				settings = all
@@ -182,6 +190,7 @@ func (r *reading) readTopics(next func(error)) {
 			if r.clusters.Topics = append(r.clusters.Topics, r.uncopiedTopics()...); r.def.Groups != "" {
 				r.clusters.OffsetsAgeMs = status.offsetsAgeMs
 			}
+			r.clusters.Reserved = r.reservedTopics()
 			if r.clusters.Purpose != cutover.Promoting { // the partitions of that broker count as offline
 				status.err = nil
 			}
@@ -206,8 +215,13 @@ func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.
 	if err := t.checkIdentity(r.metadata); err != nil {
 		d.Lost, d.IsRecreated = err.Error(), t.isRecreated(r.metadata) && r.m.selectsTopic(t.name)
 		d.IsUnread = !errors.As(err, new(lastingError))
+		d.IsEmptyAtSource = d.IsRecreated && !slices.ContainsFunc(partitionsOf([]*topic{t}, r.metadata), func(p source.Partition) bool {
+			return offsetOf(r.recreatedEnds, p) != 0
+		})
 		return d
 	}
+	d.Replicas = len(t.local.Partitions[0].Replicas)
+	d.WantedReplicas = r.m.s.wantedReplicas(at)
 	d.MinISR = at.ReplicationFactor // the worst case, if the source does not say
 	if minISR, err := strconv.Atoi(settings.Values[minISRSetting]); err == nil {
 		d.MinISR = min(minISR, at.ReplicationFactor)
@@ -269,6 +283,21 @@ func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
 		topics = append(topics, d)
 	}
 	return topics
+}
+
+// reservedTopics returns the selected topics that are left out only for their names.
+func (r *reading) reservedTopics() (names []string) {
+	if r.metadata == nil {
+		return nil
+	}
+	for name, at := range r.metadata.Topics {
+		isBrokers := at.IsInternal || name == "__remote_log_metadata"
+		if !isBrokers && !isMirrorable(name, at) && r.isNamed(name) && r.m.selectsTopic(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // entryOf returns the mirror's entry for a topic, which may have been deleted, or nil.

@@ -21,7 +21,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// readWarnings reads what cannot block a promotion. It never fails: the comparison reports what is unknown.
+// readWarnings reads what is too costly for each attempt at a promotion. Only an unreadable remote tier
+// blocks one. It never fails: the comparison reports what is unknown.
 func (r *reading) readWarnings(done func(error)) {
 	reads := []func(func()){r.readExpiry}
 	if r.metadata != nil && slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != ledger.Promoted }) {
@@ -49,7 +50,12 @@ func (r *reading) readExpiry(done func()) {
 	r.m.s.gatherWith(api.Query{Mirror: r.m.name, Topics: r.named, Expiry: true}, func(status clusterStatus) {
 		for i, t := range r.topics {
 			for j, p := range status.of(t) {
-				r.clusters.Topics[i].Destination[j].Expiry = p.Expiry
+				described := &r.clusters.Topics[i].Destination[j]
+				described.Expiry = p.Expiry
+				described.TierError = p.TierError
+				if p.State == api.Offline && described.State != api.Offline && r.m.s.isTiered(t.name) {
+					described.TierError = "its leader has not finished the check"
+				}
 			}
 		}
 		done()

@@ -21,6 +21,12 @@ func (p *partition) tail() (tail source.Tail, mayBeHidden bool) {
 		return tail, err == nil
 	}
 	tail.LastTimestamp = max(last.MaxTimestamp(), record.NoTimestamp)
+	if log := p.replica.Log(); log != nil && source.IsFiller(last) {
+		// The filler was written only because the record before it had the highest timestamp.
+		if highest, ok, _ := log.MaxTimestamp(); ok {
+			tail.LastTimestamp = highest.Timestamp
+		}
+	}
 	// Only compaction can hide an offset that had a record.
 	return tail, p.step != comparing || source.IsFiller(last) || p.isCompacted()
 }

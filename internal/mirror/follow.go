@@ -111,7 +111,7 @@ func (s *Service) creation(mirror string, def ledger.Definition, name string, at
 	maps.Copy(settings, overrides)
 	addTiering(def, settings, nil)
 	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
-	factor := max(min(at.ReplicationFactor, brokers, math.MaxInt16), s.Config.Int("default.replication.factor"))
+	factor := min(s.wantedReplicas(at), brokers, math.MaxInt16)
 	return &ledger.TopicChange{
 		Name: name, Before: s.entries[ledger.TopicKey(name)], Settings: settings,
 		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
@@ -120,6 +120,11 @@ func (s *Service) creation(mirror string, def ledger.Definition, name string, at
 			Overrides: overrides,
 		},
 	}, nil
+}
+
+// wantedReplicas returns the replication factor that a topic gets if the cluster has enough brokers.
+func (s *Service) wantedReplicas(at *source.Topic) int {
+	return max(at.ReplicationFactor, s.Config.Int("default.replication.factor"))
 }
 
 // update returns the change that an existing topic needs, or nil.
@@ -206,7 +211,7 @@ func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
 	for _, t := range m.topicsIn(ledger.Promoted) {
 		if !m.def.Closed && t.isRecreated(metadata) && m.selectsTopic(t.name) {
 			problems = append(problems, fmt.Errorf("the source has re-created topic %s, which is not copied; "+
-				"save the promoted topic's records and delete it, or leave it out with --exclude", t.name))
+				"leave it out with --exclude, or, if the promotion was a rehearsal, delete the promoted topic", t.name))
 		}
 	}
 	return problems

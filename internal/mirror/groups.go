@@ -70,10 +70,11 @@ type groupPair struct {
 
 // copiedOffsets are the last copies of a group's offsets, in one leader epoch of its coordinator.
 type copiedOffsets struct {
-	epoch   int32
-	sinceMs int64
-	isShare bool
-	offsets map[copyKey]int64 // or cutover.NeverCopied
+	epoch    int32
+	sinceMs  int64
+	isShare  bool
+	offsets  map[copyKey]int64 // or cutover.NeverCopied
+	activity *commitActivity
 }
 
 // copyKey names a local partition. A topic that is deleted and copied again has another id.
@@ -87,7 +88,7 @@ type copyKey struct {
 func (c *groupCopy) noteCopy(group string, isShare bool, p source.Partition, offset int64) {
 	epoch := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
 	if known, exists := c.m.copied[group]; !exists || known.epoch != epoch {
-		c.m.copied[group] = copiedOffsets{epoch: epoch, sinceMs: c.m.s.nowMs(), isShare: isShare, offsets: map[copyKey]int64{}}
+		c.m.copied[group] = copiedOffsets{epoch: epoch, sinceMs: c.m.s.nowMs(), isShare: isShare, offsets: map[copyKey]int64{}, activity: new(commitActivity)}
 	}
 	if t := c.m.topics[p.Topic]; t != nil {
 		c.m.copied[group].offsets[copyKey{t.name, t.ID, p.Index}] = offset
@@ -355,6 +356,7 @@ func (c *groupCopy) readAll(groups []*groupPair, done func(error)) {
 					c.noteCopy(g.ID, g.IsShare, p, ours.Offset)
 				}
 			}
+			c.m.copied[g.ID].activity.note(g, c.m.s.nowMs())
 			if len(g.theirs) > 0 && c.hasMembers(g.ID) {
 				c.result.InUse = append(c.result.InUse, g.ID)
 			}
@@ -464,7 +466,8 @@ func (c *groupCopy) report(metadata *source.Metadata, listed []source.Group, don
 
 func (c *groupCopy) describe(g *groupPair) api.Group {
 	d := api.Group{
-		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, WasCopied: g.wasCopied, IsActive: g.isActive, IsInUse: c.hasMembers(g.ID),
+		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, WasCopied: g.wasCopied, IsActive: g.isActive,
+		IsCommitting: c.m.copied[g.ID].activity.isCommitting(c.m.s.nowMs()), IsInUse: c.hasMembers(g.ID),
 		Unreadable: errorText(g.unreadable), Uncopied: errorText(g.uncopied), Offsets: []api.GroupOffset{},
 	}
 	names := slices.AppendSeq(slices.Collect(maps.Keys(g.theirs)), maps.Keys(g.ours))

@@ -68,7 +68,7 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		})
 	case !p.Force:
 		steps = append(steps, p.readMetadata, p.copyACLs, p.followSource, p.readTopics, p.readGroups, p.compare,
-			p.copyACLs, p.copyGroupSettings, p.readWarnings, p.announce, p.checkEnds, p.seal)
+			p.copyACLs, p.copyGroupSettings, p.readWarnings, p.compare, p.announce, p.checkEnds, p.seal)
 	}
 	inTurn(append(steps, p.finish), func(err error) {
 		if err != nil && !errors.Is(err, errWaiting) {
@@ -175,6 +175,7 @@ func (p *promotion) copyGroupSettings(next func(error)) {
 // compare ends the attempt if a finding blocks that the operator has not accepted.
 func (p *promotion) compare(next func(error)) {
 	p.incomplete = map[string]bool{}
+	p.progress.Lag = 0
 	for _, f := range cutover.Compare(&p.clusters) {
 		switch {
 		case !f.Blocks:

@@ -38,15 +38,13 @@ func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
 	now := m.s.nowMs()
 	for i := range partitions {
 		status := &partitions[i]
-		at, exists := slices.BinarySearchFunc(m.partitions, source.Partition{Topic: status.Topic, Index: status.Partition},
-			func(p *partition, name source.Partition) int { return p.name.Compare(name) })
-		if !exists {
+		p := m.partitionOf(status)
+		if p == nil {
 			continue
 		}
-		p := m.partitions[at]
 		log, retention := p.replica.Log(), m.s.pendingRetention(p.topic)
 		if status.Expiry = new(api.Expiry); log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
-			jobs = append(jobs, func() { *status.Expiry = expiryOf(log, retention, now) })
+			jobs = append(jobs, func() { *status.Expiry = expiryOf(p.replica, log, retention, now) })
 		}
 	}
 	m.s.Env.Go("find expired mirrored records", func() {
@@ -57,23 +55,45 @@ func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
 	})
 }
 
-func expiryOf(log replica.Log, retention map[string]string, nowMs int64) (e api.Expiry) {
-	start, end := log.StartOffset(), log.EndOffset()
-	if log.IsRemote(start) {
+// partitionOf returns the partition that a status describes, or nil if this broker no longer leads it.
+func (m *mirror) partitionOf(status *api.Partition) *partition {
+	at, exists := slices.BinarySearchFunc(m.partitions, source.Partition{Topic: status.Topic, Index: status.Partition},
+		func(p *partition, name source.Partition) int { return p.name.Compare(name) })
+	if !exists {
+		return nil
+	}
+	return m.partitions[at]
+}
+
+func expiryOf(p *replica.Partition, log replica.Log, retention map[string]string, nowMs int64) (e api.Expiry) {
+	start, end, size := log.StartOffset(), log.EndOffset(), log.Size()
+	remote, err := p.RemoteOnly()
+	if err != nil {
 		return api.Expiry{Offsets: -1}
 	}
-	if limit, err := strconv.ParseInt(retention["retention.bytes"], 10, 64); err == nil && limit >= 0 {
-		e.Bytes = max(log.Size()-limit, 0)
+	for _, s := range remote {
+		size += s.Size
 	}
-	if ms, err := strconv.ParseInt(retention["retention.ms"], 10, 64); err == nil && ms >= 0 && ms < nowMs {
-		switch found, ok, err := log.OffsetForTimestamp(nowMs - ms); {
-		case err != nil:
-			e.Offsets = -1
-		case ok:
-			e.Offsets = max(found.Offset-start, 0)
-		default:
-			e.Offsets = end - start
+	if limit, err := strconv.ParseInt(retention["retention.bytes"], 10, 64); err == nil && limit >= 0 {
+		e.Bytes = max(size-limit, 0)
+	}
+	ms, err := strconv.ParseInt(retention["retention.ms"], 10, 64)
+	if err != nil || ms < 0 || ms >= nowMs {
+		return e
+	}
+	for _, s := range remote {
+		if s.MaxTimestamp >= nowMs-ms {
+			e.Offsets = max(s.From-start, 0)
+			return e
 		}
+	}
+	switch found, ok, err := log.OffsetForTimestamp(nowMs - ms); {
+	case err != nil:
+		e.Offsets = -1
+	case ok:
+		e.Offsets = max(found.Offset-start, 0)
+	default:
+		e.Offsets = end - start
 	}
 	return e
 }

@@ -3,7 +3,9 @@ package mirror
 import (
 	"strconv"
 
+	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
 const tieredSetting = "remote.storage.enable"
@@ -29,4 +31,30 @@ func (s *Service) setLocalRetention(def *ledger.Definition, ms *int64) error {
 	}
 	def.LocalRetentionMs = *ms
 	return nil
+}
+
+// probesAtOnce bounds a broker's requests to the remote store for one comparison.
+const probesAtOnce = 32
+
+// probeTier notes in the statuses which partitions cannot read their remote segments.
+func (m *mirror) probeTier(partitions []api.Partition, done func()) {
+	source.Each(len(partitions), probesAtOnce, func(i int, next func(error)) {
+		p := m.partitionOf(&partitions[i])
+		if p == nil {
+			next(nil)
+			return
+		}
+		p.replica.ProbeRemote(func(err error) {
+			m.s.queue.Post("remote tier probed", func() {
+				partitions[i].TierError = errorText(err)
+				next(nil)
+			})
+		})
+	}, func(error) { done() })
+}
+
+func (s *Service) isTiered(topic string) bool {
+	text, _ := s.img.Configs.Topic(s.Config, topic).Lookup(tieredSetting)
+	isTiered, _ := strconv.ParseBool(text) // the controller has validated it
+	return isTiered
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
 // remoteBatch returns the verified batch of the remote tier that holds an offset, or nil if there is none.
@@ -26,4 +27,23 @@ func (p *Partition) remoteBatch(log Log, offset int64) (record.Batch, error) {
 		return nil, err
 	}
 	return batch, batch.CheckCRC()
+}
+
+// RemoteOnly returns the segments of which this replica has no local copy.
+func (p *Partition) RemoteOnly() (catalog.Spans, error) {
+	log := p.Log()
+	if log == nil || !log.IsRemote(log.StartOffset()) {
+		return nil, nil
+	}
+	return p.m.cfg.Tier.RemoteOnly(p.RemoteID(), log)
+}
+
+// ProbeRemote checks that the store has the oldest and the newest of those segments. done runs on any goroutine.
+func (p *Partition) ProbeRemote(done func(error)) {
+	spans, err := p.RemoteOnly()
+	if len(spans) == 0 {
+		done(err)
+		return
+	}
+	p.m.cfg.Tier.Probe(spans, done)
 }

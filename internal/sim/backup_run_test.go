@@ -32,6 +32,8 @@ type backupRun struct {
 	writer    *process
 	status    backup.Status
 	processes int
+	// wrapStore, if set, changes the store of each new process.
+	wrapStore func(env.ObjectStore) env.ObjectStore
 }
 
 // process is a command on a machine of its own.
@@ -70,6 +72,9 @@ func (r *backupRun) launch(name string, fn func(*archive.Archive) error) *proces
 	r.processes++
 	p := &process{machine: r.NewNode(fmt.Sprint(name, r.processes))}
 	store, _ := p.machine.OpenObjectStore(env.ObjectStoreOptions{})
+	if r.wrapStore != nil {
+		store = r.wrapStore(store)
+	}
 	p.task = task.Start(p.machine, name, func(t *task.Task) error { return fn(&archive.Archive{Task: t, Store: store}) },
 		func(err error) { p.isDone, p.err = true, err })
 	r.t.Cleanup(p.kill)
@@ -129,7 +134,7 @@ func (r *backupRun) restore(o restore.Options) (plan *restore.Plan, err error) {
 
 func (r *backupRun) launchExpiry(cutoffMs int64) *process {
 	return r.launch("expire", func(a *archive.Archive) error {
-		_, err := upkeep.Expire(a, cutoffMs, false /* dryRun */)
+		_, err := upkeep.Expire(a, cutoffMs, false /* dryRun */, nil /* confirm */)
 		return err
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -206,11 +207,28 @@ func (s *backupSeed) stop() {
 	for _, expiry := range s.expiries {
 		_ = s.finish(expiry) // it may have met an outage, or no checkpoint
 	}
+	s.checkLastCompleteStates()
 	s.RunFor(6 * time.Second) // open transactions time out
 	s.look()
 	s.await(func() error { return s.finish(s.launchBackup(true /* once */)) })
 	problems := s.verify()
 	s.expect(problems == "", "the verification says: %s", problems)
+}
+
+// checkLastCompleteStates wants a complete state of each topic that has ever had one, and that still exists
+// or was complete after the cutoff.
+func (s *backupSeed) checkLastCompleteStates() {
+	if len(s.objects(archive.CheckpointPrefix)) == 0 {
+		return
+	}
+	all := s.checkpoints()
+	newest := all[len(all)-1].State
+	for name, t := range newest.Topics {
+		s.expect(t.WholeMs == 0 || t.WholeMs >= all[0].TimeMs, "the last complete state of %s has expired", name)
+	}
+	for _, d := range newest.Deleted {
+		s.expect(d.LastMs <= s.cutoffMs || d.LastMs >= all[0].TimeMs, "the last state of the deleted topic %s has expired", d.Name)
+	}
 }
 
 func (s *backupSeed) checkEveryCheckpoint() {

@@ -267,7 +267,7 @@ func TestBackupOfManyPartitionsNeedsFewObjects(t *testing.T) {
 	before := r.Counted("object put if absent")
 	r.backUp()
 	puts := r.Counted("object put if absent") - before
-	r.expect(puts == 5, "a checkpoint, its spare and the records of three retentions take %d PUTs", puts)
+	r.expect(puts == 6, "the start's probe, a checkpoint, its spare and the records of three retentions take %d PUTs", puts)
 }
 
 func TestBackupStartReadsTwoCheckpoints(t *testing.T) {

@@ -152,7 +152,7 @@ func TestPromotionOfASecondWaveWithTheSameGroup(t *testing.T) {
 	r.commit(r.src, "g", "t", 3, 0)
 	r.must(r.deleteRecords(r.src, "t", 2))
 	r.staysRefused(api.Promotion{Topics: onlyT}, "is at offset 1 of t-0 at the destination, and at 3 at the source")
-	r.expectFindings(api.Cutover{Topics: onlyT}, "!stop its consumers there for a moment")
+	r.expectFindings(api.Cutover{Topics: onlyT}, "!stop its consumers there for a moment", "has recently committed")
 	r.promote(api.Promotion{})
 	r.expectOffset("g", "t", 3)
 }
@@ -302,7 +302,7 @@ func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
 		r.must(r.create(r.spec("t")))
 		r.must(r.src.Shutdown(r.src.broker(2)))
 		r.RunFor(10 * time.Second)
-		r.expectFindings(api.Cutover{}, "it has committed all its records")
+		r.expectFindings(api.Cutover{}, "replication factor 1", "it has committed all its records")
 		r.produceUncommitted("t")
 		r.staysRefused(api.Promotion{Accept: []api.Kind{api.KindRecords, api.KindProducers}}, "[min-isr] t-0 has 1 in-sync replicas")
 		if accepts {

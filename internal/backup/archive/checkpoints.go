@@ -156,6 +156,11 @@ func (a *Archive) Back(from int64, width int, visit func(number int64, c *Checkp
 
 // Newest returns the last checkpoint up to a number that can be loaded, and the damage of those after it.
 func (a *Archive) Newest(r Range) (found *Checkpoint, skipped []error, err error) {
+	if r.First <= r.Last { // only damage calls for a listing
+		if c, err := a.Load(r.Last); !IsDamage(err) {
+			return c, nil, err
+		}
+	}
 	var failure error
 	err = a.Back(r.Last, 1, func(number int64, c *Checkpoint, damage error) bool {
 		if number < r.First {

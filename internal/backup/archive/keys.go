@@ -15,6 +15,9 @@ const (
 	HoldPrefix       = "holds/"
 )
 
+// probeKey is the object that a writer tries to overwrite.
+const probeKey = "probe"
+
 // maxNumber lasts 3,000 years at ten checkpoints a second.
 const maxNumber = 999_999_999_999
 
@@ -32,8 +35,11 @@ func KeyNumber(prefix, key string) (int64, bool) {
 
 // DataKey returns the key of a data object that a writer uploads for a checkpoint.
 func DataKey(number int64, writer string, serial int) string {
-	return fmt.Sprintf("%s%012d-%s-%d", DataPrefix, number, writer, serial)
+	return fmt.Sprintf("%s%s-%d", DataKeyPrefix(number), writer, serial)
 }
+
+// DataKeyPrefix begins the keys of all data objects that were uploaded for a checkpoint.
+func DataKeyPrefix(number int64) string { return fmt.Sprintf("%s%012d-", DataPrefix, number) }
 
 var (
 	dataKey = regexp.MustCompile(`^data/(\d{12})-[0-9a-f]{16}-\d+$`)

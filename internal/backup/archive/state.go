@@ -89,7 +89,7 @@ type Copy struct {
 	First     int64  `json:"first,omitempty"`
 	End       int64  `json:"end,omitempty"`
 	LastEpoch int32  `json:"lastEpoch,omitempty"` // of the last batch; -1 if it has none
-	// MaxTimestamp is the highest of its batches. A record after it shows that the next offsets are not hidden ones.
+	// MaxTimestamp is that of its last batch. The next offsets count as hidden only if no record is later.
 	MaxTimestamp int64 `json:"maxTimestamp,omitempty"`
 	// Needs is the high watermark at the last fetch that showed compaction. The cleaner may have removed
 	// values in favor of any below it, so the copy is no state of the partition until End has reached it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/task"
@@ -15,7 +16,8 @@ const (
 	// attempts and firstPause make a request fail after about 13 s of pauses.
 	attempts   = 8
 	firstPause = 100 * time.Millisecond
-	pageSize   = 1000
+	// A listing's pages grow, because a directory is scanned whole for each of them.
+	firstPageSize, pageGrowth, maxPageSize = 1000, 8, 512_000
 	// Width is the number of small requests that a reader has in flight.
 	Width = 16
 )
@@ -26,6 +28,8 @@ type Archive struct {
 	Task  *task.Task
 	Store env.ObjectStore
 	base  *Checkpoint // the last one that Load has needed
+	// refusesConditions is set once the store has refused a conditional write as unsupported.
+	refusesConditions atomic.Bool
 }
 
 // Damage is an object that is missing, or is not what was written.
@@ -50,7 +54,7 @@ func retry[T any](a *Archive, request func(done func(T, error)), done func(T, er
 	attempt = func(n int) {
 		request(func(result T, err error) {
 			isFinal := err == nil || n == attempts-1
-			for _, lasting := range []error{env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrStoreDenied, env.ErrNoCredentials} {
+			for _, lasting := range []error{env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrStoreDenied, env.ErrNoCredentials, errors.ErrUnsupported} {
 				isFinal = isFinal || errors.Is(err, lasting)
 			}
 			if isFinal {
@@ -71,8 +75,12 @@ func retryPlain(a *Archive, request func(done func(error)), done func(error)) {
 
 // Create stores an object, or fails with env.ErrObjectExists. The object that exists may be its own.
 func (a *Archive) Create(key string, body []byte, done func(error)) {
+	put := a.Store.PutIfAbsent
+	if a.refusesConditions.Load() {
+		put = a.Store.Put
+	}
 	retryPlain(a, func(done func(error)) {
-		a.Store.PutIfAbsent(key, io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body))), done)
+		put(key, io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body))), done)
 	}, done)
 }
 
@@ -86,9 +94,59 @@ func (a *Archive) Ensure(key string, body []byte, done func(error)) {
 	})
 }
 
+// HasConditionalWrites reports whether the store refuses to overwrite an object, on which the fencing
+// of a second writer rests. Some stores ignore the condition, and some refuse every request with it.
+func (a *Archive) HasConditionalWrites() (bool, error) {
+	for range 2 {
+		err := task.Do(a.Task, func(done func(error)) { a.Create(probeKey, []byte(probeKey+"\n"), done) })
+		switch {
+		case errors.Is(err, env.ErrObjectExists), errors.Is(err, env.ErrStoreDenied): // a policy may forbid overwrites
+			return true, nil
+		case errors.Is(err, errors.ErrUnsupported):
+			a.refusesConditions.Store(true)
+			return false, nil
+		case err != nil:
+			return false, fmt.Errorf("cannot write to the store: %w", err)
+		}
+	}
+	return false, nil
+}
+
+// Exists reports whether the store has an object, without a listing.
+func (a *Archive) Exists(key string) (bool, error) {
+	err := task.Do(a.Task, func(done func(error)) {
+		retryPlain(a, func(done func(error)) { a.Store.ReadAt(key, make([]byte, 1), 0, done) }, done)
+	})
+	switch {
+	case errors.Is(err, env.ErrObjectMissing):
+		return false, nil
+	case errors.Is(err, env.ErrObjectShort):
+		return true, nil
+	}
+	return err == nil, err
+}
+
+// DeleteAll removes objects, and stops at the first failure.
+func (a *Archive) DeleteAll(keys []string) (failure error) {
+	task.Each(a.Task, len(keys), Width, func(i int, done func(struct{}, error)) {
+		a.Delete(keys[i], func(err error) { done(struct{}{}, err) })
+	}, func(i int, _ struct{}, err error) bool {
+		if err != nil {
+			failure = fmt.Errorf("cannot delete %s: %w", keys[i], err)
+		}
+		return err == nil
+	})
+	return failure
+}
+
 // Mark stores an object whose key is all that matters.
 func (a *Archive) Mark(key string) error {
-	return task.Do(a.Task, func(done func(error)) { a.Ensure(key, []byte(key+"\n"), done) })
+	put := func(done func(error)) { a.Ensure(key, []byte(key+"\n"), done) }
+	if err := task.Do(a.Task, put); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	a.refusesConditions.Store(true)
+	return task.Do(a.Task, put)
 }
 
 // Delete removes an object.
@@ -123,7 +181,7 @@ func (a *Archive) Page(prefix, after string, limit int) ([]env.ObjectInfo, error
 
 // List passes the objects with a prefix whose keys sort after a key to visit, page by page, until it returns false.
 func (a *Archive) List(prefix, after string, visit func([]env.ObjectInfo) bool) error {
-	for {
+	for pageSize := firstPageSize; ; pageSize = min(pageGrowth*pageSize, maxPageSize) {
 		objects, err := a.Page(prefix, after, pageSize)
 		if err != nil || len(objects) == 0 || !visit(objects) || len(objects) < pageSize {
 			return err

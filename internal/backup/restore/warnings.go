@@ -44,7 +44,7 @@ func (r *run) passOn(p api.Progress) {
 	for _, f := range p.Findings {
 		switch {
 		case f.Kind == api.KindUnchecked && !strings.Contains(f.Text, "settings"):
-		case slices.Contains([]api.Kind{api.KindUsers, api.KindQuotas, api.KindACLs, api.KindRetention}, f.Kind):
+		case slices.Contains([]api.Kind{api.KindUsers, api.KindQuotas, api.KindACLs, api.KindRetention, api.KindTopics}, f.Kind):
 		default:
 			warnings = append(warnings, f.Text+"; "+f.Remedy+".")
 		}

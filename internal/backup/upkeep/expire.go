@@ -3,6 +3,7 @@ package upkeep
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -14,11 +15,19 @@ import (
 type Expiry struct {
 	// Oldest is the first checkpoint that remains restorable. It is nil if no checkpoint is old enough.
 	Oldest *archive.Checkpoint
+	// Expired counts the checkpoints that stop being restorable, out of Total.
+	Expired, Total int64
+	// Spared are the topics whose last complete state is before the cutoff, and so holds Oldest back.
+	Spared []LastState
+	// Ended are the deleted and the excluded topics whose last state expires.
+	Ended []string
 	// Held is an earlier checkpoint whose objects stay for a running restore, or nil.
 	Held        *archive.Checkpoint
 	Checkpoints int
 	DataObjects int
 	DataBytes   int64
+	// PendingBytes were uploaded for checkpoint Pending, which is not stored yet. A running writer needs them.
+	Pending, PendingBytes int64
 	// Damage is that of expired checkpoints, which stay with their data objects.
 	Damage []error
 }
@@ -32,23 +41,24 @@ type expiry struct {
 	doomed  []int64
 }
 
-// Expire deletes what no restore of the state at cutoffMs or later needs.
-func Expire(a *archive.Archive, cutoffMs int64, dryRun bool) (Expiry, error) {
+// Expire deletes what no restore of the state at cutoffMs or later needs. If confirm is not nil, it is
+// called before any change, and its error ends the run.
+func Expire(a *archive.Archive, cutoffMs int64, dryRun bool, confirm func(Expiry) error) (Expiry, error) {
 	e := &expiry{archive: a, dryRun: dryRun, isRead: map[int64]bool{}, isLive: map[string]bool{}}
 	numbers, err := a.Range()
-	if err != nil {
-		return e.Expiry, err
+	if err == nil {
+		err = e.findHorizon(numbers, cutoffMs)
 	}
-	if _, _, err := a.Newest(numbers); err != nil { // a later release may need what this one takes for garbage
-		return e.Expiry, err
+	if err == nil && confirm != nil {
+		err = confirm(e.Expiry)
 	}
-	if e.Oldest, err = a.At(numbers, cutoffMs); err == nil && e.Oldest == nil && numbers.First > 1 {
-		e.Oldest, err = a.Load(numbers.First) // an earlier run may have left work
+	if err == nil { // first, because a full store has no space for the horizon
+		err = e.deleteAbandoned(archive.Range{First: numbers.First + e.Expired, Last: numbers.Last})
 	}
 	if err != nil || e.Oldest == nil {
 		return e.Expiry, err
 	}
-	if e.Oldest.Number > numbers.First && !dryRun {
+	if e.Expired > 0 && !dryRun {
 		if err := a.Mark(archive.NumberedKey(archive.HorizonPrefix, e.Oldest.Number)); err != nil {
 			return e.Expiry, fmt.Errorf("cannot store the new horizon, so nothing has expired; if the store is full, make room for that small object: %w", err)
 		}
@@ -60,6 +70,85 @@ func Expire(a *archive.Archive, cutoffMs int64, dryRun bool) (Expiry, error) {
 		}
 	}
 	return e.Expiry, nil
+}
+
+// findHorizon chooses the first checkpoint that stays.
+func (e *expiry) findHorizon(numbers archive.Range, cutoffMs int64) error {
+	newest, _, err := e.archive.Newest(numbers)
+	if err != nil || newest == nil { // a later release may need what this one takes for garbage
+		return err
+	}
+	first, err := e.archive.Oldest(numbers)
+	if err != nil || first == nil {
+		return err
+	}
+	atCutoff, err := e.archive.At(numbers, cutoffMs)
+	switch {
+	case err != nil:
+		return err
+	case atCutoff == nil && numbers.First > 1:
+		e.Oldest, err = e.archive.Load(numbers.First) // an earlier run may have left work
+		return err
+	case atCutoff == nil:
+		return nil
+	}
+	e.Oldest = atCutoff
+	e.Spared = spared(first.TimeMs, atCutoff, newest)
+	if len(e.Spared) > 0 {
+		if e.Oldest, err = e.archive.At(numbers, e.Spared[0].TimeMs); err != nil || e.Oldest == nil {
+			return err
+		}
+	}
+	e.Ended = ended(first.TimeMs, e.Oldest.TimeMs, newest)
+	e.Expired = e.Oldest.Number - numbers.First
+	e.Total = numbers.Last - numbers.First + 1
+	return nil
+}
+
+// deleteAbandoned removes the uploads of failed attempts at checkpoints that stay. Only the stored
+// checkpoint of an object's number can name it.
+func (e *expiry) deleteAbandoned(numbers archive.Range) error {
+	var failure error
+	e.Pending = numbers.Last + 1
+	err := e.archive.List(archive.DataPrefix, archive.DataKeyPrefix(numbers.First), func(objects []env.ObjectInfo) bool {
+		uploads := map[int64][]env.ObjectInfo{}
+		for _, o := range objects {
+			if n, ok := archive.DataNumber(o.Key); ok && n <= numbers.Last {
+				uploads[n] = append(uploads[n], o)
+			} else if n == e.Pending {
+				e.PendingBytes += o.Size
+			}
+		}
+		failure = e.deleteUnnamed(uploads)
+		return failure == nil
+	})
+	return cmp.Or(err, failure)
+}
+
+// deleteUnnamed takes data objects by their checkpoint's number.
+func (e *expiry) deleteUnnamed(uploads map[int64][]env.ObjectInfo) (failure error) {
+	numbers := slices.Sorted(maps.Keys(uploads))
+	task.Each(e.archive.Task, len(numbers), archive.Width, func(i int, done func(*archive.Checkpoint, error)) {
+		e.archive.Read(numbers[i], done)
+	}, func(i int, c *archive.Checkpoint, err error) bool {
+		if archive.IsDamage(err) {
+			return true
+		} else if err != nil {
+			failure = err
+			return false
+		}
+		var keys []string
+		for _, o := range uploads[numbers[i]] {
+			if !slices.ContainsFunc(c.Objects, func(named archive.Object) bool { return named.Key == o.Key }) {
+				keys = append(keys, o.Key)
+				e.DataObjects++
+				e.DataBytes += o.Size
+			}
+		}
+		failure = e.delete(keys)
+		return failure == nil
+	})
+	return failure
 }
 
 // readHolds follows the storing of the horizon; see the restore's hold.
@@ -85,15 +174,10 @@ func (e *expiry) readHolds() error {
 	return e.delete(ended)
 }
 
-// findLive judges the expired checkpoints. A later checkpoint needs an extent of theirs only if the first one
-// that stays has its copy, because a copy that ends never returns, and log start offsets only rise.
+// findLive judges the expired checkpoints.
 func (e *expiry) findLive() error {
-	kept, starts := cmp.Or(e.Held, e.Oldest), map[uint64]int64{}
-	for _, p := range kept.State.Partitions {
-		if starts[p.Current.ID] = p.Start; p.Next != nil {
-			starts[p.Next.ID] = p.Start
-		}
-	}
+	kept := cmp.Or(e.Held, e.Oldest)
+	starts := neededOffsets(kept)
 	return e.archive.Back(kept.Number-1, archive.Width, func(number int64, c *archive.Checkpoint, damage error) bool {
 		if damage != nil {
 			e.Damage = append(e.Damage, damage)
@@ -171,17 +255,9 @@ func (e *expiry) keysOf(prefix string, isWanted func(number int64) bool) (keys [
 	return keys, err
 }
 
-func (e *expiry) delete(keys []string) (failure error) {
+func (e *expiry) delete(keys []string) error {
 	if e.dryRun {
 		return nil
 	}
-	task.Each(e.archive.Task, len(keys), archive.Width, func(i int, done func(struct{}, error)) {
-		e.archive.Delete(keys[i], func(err error) { done(struct{}{}, err) })
-	}, func(i int, _ struct{}, err error) bool {
-		if err != nil {
-			failure = fmt.Errorf("cannot delete %s: %w", keys[i], err)
-		}
-		return err == nil
-	})
-	return failure
+	return e.archive.DeleteAll(keys)
 }

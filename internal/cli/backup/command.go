@@ -3,13 +3,11 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -68,6 +66,11 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 			return err
 		} else if file != "" && len(properties) == 0 { // the defaults would be another endpoint and another login
 			return command.Usagef("--store-config %s has no settings; add them, or leave the flag out", file)
+		}
+		for _, key := range slices.Sorted(maps.Keys(properties)) {
+			if strings.HasSuffix(key, ".endpoint.url") && strings.TrimSpace(properties[key]) == "" {
+				fmt.Fprintf(s.Err, "Warning: %s is empty in %s, so requests go to the cloud provider's public endpoint.\n", key, file)
+			}
 		}
 		e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: logLevel(cmd)}))})
 		store, err := remotestore.Open(e, url, properties, nil)
@@ -160,21 +163,6 @@ func (s *session) alternatives() (parts []*regexp.Regexp) {
 	return parts
 }
 
-var days = regexp.MustCompile(`^(\d{1,4})d(.*)$`)
-
-// parseDuration is time.ParseDuration with days in front, and without a sign.
-func parseDuration(text string) (total time.Duration, _ error) {
-	if m := days.FindStringSubmatch(text); m != nil {
-		n, _ := strconv.Atoi(m[1]) // the pattern bounds it
-		total, text = time.Duration(n)*24*time.Hour, cmp.Or(m[2], "0")
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 || total+d < 0 {
-		return 0, errors.New("use a duration such as 30d, 12h or 10s")
-	}
-	return total + d, nil
-}
-
 // duration returns a flag's duration, which must be at least a minimum.
 func (s *session) duration(flag string, minimum time.Duration) (time.Duration, error) {
 	text, _ := s.cmd.Flags().GetString(flag)
@@ -194,7 +182,7 @@ func (s *session) at() (int64, error) {
 		return 0, nil
 	}
 	text := command.Text(s.cmd, "at")
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
+	if t, ok := parseTime(text); ok {
 		return max(t.UnixMilli(), 1), nil
 	}
 	if d, err := parseDuration(strings.TrimSuffix(text, " ago")); err == nil {

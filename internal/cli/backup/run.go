@@ -18,7 +18,7 @@ import (
 func newRun(s *command.Streams) *cobra.Command {
 	cmd := newSubcommand(s, "run --store URL", "Copy a cluster into a store, and write a checkpoint in each interval", (*session).run)
 	cmd.Long = `The command continues from the store's last checkpoint, and runs until it is stopped. It exits with 1 if its
-first checkpoint fails, or if another backup writes to the store. It never deletes or overwrites an object.`
+first checkpoint fails, or if another backup writes to the store. It needs no right to delete objects.`
 	admin.Flags(cmd)
 	f := cmd.Flags()
 	f.String("topics", ".*", "back up the topics whose whole name matches this `regex` (RE2); all by default")
@@ -27,6 +27,7 @@ first checkpoint fails, or if another backup writes to the store. It never delet
 	f.String("full-copy-interval", "7d", "copy a compacted partition anew after this `duration`, so that its history can expire; 7d by default")
 	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
 	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
+	f.Bool("single-writer", false, "accept a store without conditional writes; you must make sure that no two runs overlap")
 	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
 	return cmd
 }
@@ -39,6 +40,7 @@ func (s *session) run() error {
 	o.Interval, errs[2] = s.duration("interval", 100*time.Millisecond)
 	o.FullCopyInterval, errs[3] = s.duration("full-copy-interval", time.Second)
 	o.Throttle, errs[4] = s.throttle()
+	o.IsSingleWriter = command.Given(s.cmd, "single-writer")
 	o.Once, _ = s.cmd.Flags().GetBool("once")
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err

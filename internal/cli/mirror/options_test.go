@@ -36,7 +36,8 @@ func TestACLs(t *testing.T) {
 	expect(t, target, from("reader")+asAdmin, 1, "the source denies Describe on the cluster")
 	expect(t, target, from("mirror")+" --local-retention 1h"+asAdmin, 1, "--local-retention needs tiered storage")
 	expect(t, target, from("mirror")+" --dry-run"+asAdmin, 0, `ACL: ALLOW "User:reader" to ALL TOPIC:LITERAL:"t"`,
-		`ACL left out: ALLOW "User:mirror" to DESCRIBE CLUSTER`, "ACLs for the topics and groups: 2. ACLs of the source that are left out: 1.")
+		`ACL left out: ALLOW "User:mirror" to DESCRIBE CLUSTER`, "ACLs for the topics and groups: 2. ACLs of the source that are left out: 3.",
+		`ACL left out: ALLOW "User:reader" to ALL TOPIC:LITERAL:"*"`)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 0, 0, -1)
 	must(t, kadm.NewClient(newClient(t, secured)).CommitAllOffsets(t.Context(), "denied", offsets))

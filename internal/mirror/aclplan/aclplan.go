@@ -103,7 +103,9 @@ func (s *Source) isEnforceable(b acl.Binding) bool {
 // Plan is the result of narrowing a source's ACLs to some resources.
 type Plan struct {
 	Wanted map[acl.Binding]bool // all literal
-	Used   map[acl.Binding]bool // of the source's
+	// Used has the source's ACLs that the copies replace. One for a wildcard or a prefix is never among
+	// them, because clients rely on it for further names, such as a new group id at each start.
+	Used map[acl.Binding]bool
 	// Problems name the DENYs that cannot be enforced here. Their resources get no ALLOW.
 	Problems []error
 }
@@ -124,7 +126,9 @@ func (s *Source) Narrow(modes map[Resource]Mode) Plan {
 		}
 		for _, b := range covering {
 			if s.isEnforceable(b) && (lost < 0 || b.Permission == acl.Deny) {
-				plan.Used[b] = true
+				if b.PatternType == acl.Literal && b.ResourceName != anyName {
+					plan.Used[b] = true
+				}
 				b.ResourceName, b.PatternType = r.Name, acl.Literal
 				plan.Wanted[b] = true
 			}

@@ -29,6 +29,9 @@ type Spec struct {
 	DryRun           bool               `json:"dryRun,omitempty"`
 	// Failback takes over the topics here from which the source's were promoted.
 	Failback bool `json:"failback,omitempty"`
+	// SkipsFenced creates the mirror although a broker is down, as a restore must. The controller
+	// checks that broker when it registers again.
+	SkipsFenced bool `json:"skipsFenced,omitempty"`
 }
 
 // Plan is the response to a Spec.
@@ -139,6 +142,8 @@ type Partition struct {
 	Skipped int64 `json:"skipped,omitempty"`
 	// Expiry is set if a Query has asked for it.
 	Expiry *Expiry `json:"expiry,omitempty"`
+	// TierError is why the records in the remote tier cannot be read. It is checked along with Expiry.
+	TierError string `json:"tierError,omitempty"`
 }
 
 // Name returns the partition as Kafka's tools print it.

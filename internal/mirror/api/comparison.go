@@ -68,6 +68,8 @@ type Group struct {
 	// IsActive is set if the group has members at the source, and IsInUse if it has some at the destination.
 	IsActive bool `json:"membersAtSource,omitempty"`
 	IsInUse  bool `json:"membersAtDestination,omitempty"`
+	// IsCommitting is set if its offsets at the source have lately changed while it had no members there.
+	IsCommitting bool `json:"commitsAtSource,omitempty"`
 	// Unreadable is why the offsets of a side are unknown, and Uncopied why the last copy has failed.
 	Unreadable string        `json:"unreadable,omitempty"`
 	Uncopied   string        `json:"uncopied,omitempty"`

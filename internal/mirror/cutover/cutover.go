@@ -44,7 +44,9 @@ type Clusters struct {
 	Unread, UnreadRemedy string
 
 	Topics []Topic
-	Groups []api.Group
+	// Reserved are the selected topics that no mirror copies, because their names begin with two underscores.
+	Reserved []string
+	Groups   []api.Group
 	// GroupsUnread is why Groups may lack some.
 	GroupsUnread string
 	// OffsetsAgeMs is the age of the oldest copy of group offsets, or -1.
@@ -70,6 +72,10 @@ func Compare(clusters *Clusters) []api.Finding {
 	for i := range c.Topics {
 		c.topics[c.Topics[i].Name] = &c.Topics[i]
 		c.compareTopic(&c.Topics[i])
+	}
+	for _, name := range c.Reserved {
+		c.about(api.KindTopics, name, "").warn("if an application needs it, copy its records with another tool",
+			"topic %s is not copied, because its name begins with two underscores", name)
 	}
 	c.compareSource()
 	c.compareGroups()

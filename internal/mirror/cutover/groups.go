@@ -77,6 +77,16 @@ const (
 	equal
 )
 
+// blocks reports whether the group would skip or repeat records.
+func (v verdict) blocks() bool {
+	switch v {
+	case missing, behind, ahead, redelivered:
+		return true
+	case moved, begun, beyondEnd, expired, equal:
+	}
+	return false
+}
+
 // tally is the first offset of a group with some verdict, and how many have it.
 type tally struct {
 	first  api.GroupOffset
@@ -117,7 +127,7 @@ func (c *comparison) compareGroup(g api.Group) {
 		}
 		readsCopy = readsCopy || t.State == Copying && o.Source >= 0
 		if v, want := c.judge(g, o, t); v != equal {
-			blocks := v <= redelivered && c.mustMatch(t)
+			blocks := v.blocks() && c.mustMatch(t)
 			if tallies[v].count++; tallies[v].count == 1 || blocks && !tallies[v].blocks {
 				tallies[v].first, tallies[v].want, tallies[v].blocks = o, want, blocks
 			}
@@ -125,6 +135,9 @@ func (c *comparison) compareGroup(g api.Group) {
 	}
 	if g.IsActive && readsCopy {
 		c.about(api.KindConsumers, "", g.ID).block("stop its consumers there", "group %q has members at the source", g.ID)
+	} else if g.IsCommitting && readsCopy {
+		c.about(api.KindConsumers, "", g.ID).warn("if a consumer with assigned partitions still runs there, stop it",
+			"group %q has no members at the source, but has recently committed offsets there", g.ID)
 	}
 	for v, t := range tallies {
 		if t.count > 0 {
@@ -156,9 +169,15 @@ func (c *comparison) judge(g api.Group, o api.GroupOffset, t *Topic) (_ verdict,
 	if c.Purpose == Planning && t.State == Copying && !g.IsInUse && g.Uncopied == "" && MayOverwrite(o) {
 		o.Destination = want
 	}
+	// A group below the log start continues there at the earliest, and no reset can set it lower.
+	start := t.Destination[o.Partition].Start
+	isBelowStart := want < start
+	want = max(want, start)
 	switch {
 	case o.Destination < 0:
 		return missing, want
+	case isBelowStart && o.Destination <= start:
+		return equal, want
 	case o.Destination < least:
 		return behind, want
 	case o.Destination > want && t.isWritable() && (o.Writer == api.ByConsumer || o.Destination > end):

@@ -31,6 +31,10 @@ type Topic struct {
 	// IsUnread is set if it has responded with an error instead, so it may still have the topic.
 	Lost                  string
 	IsRecreated, IsUnread bool
+	// IsEmptyAtSource is set if the re-created topic has never had a record.
+	IsEmptyAtSource bool
+	// WantedReplicas is the source's replication factor, or the destination's default if that is higher.
+	Replicas, WantedReplicas int
 
 	Destination []api.Partition
 	Source      []SourcePartition // empty if the source was not read
@@ -78,7 +82,7 @@ func (c *comparison) compareTopic(t *Topic) {
 	case t.State == Copying:
 		c.compareCopy(t, copyAgain)
 	case t.isWritable():
-		c.comparePromoted(t, copyAgain)
+		c.comparePromoted(t, copyAgain, exclude)
 	case t.State == Unrelated:
 		// Once the mirror is closed, clients of the destination and other mirrors create such topics.
 		about.add(!c.IsClosed, copyAgain+", or "+exclude, "topic %s exists in both clusters, and is not part of the mirror", t.Name)
@@ -91,7 +95,26 @@ func (c *comparison) compareTopic(t *Topic) {
 	default:
 		about.block("wait until "+c.command("describe")+" shows it, or "+exclude, "topic %s is not copied yet", t.Name)
 	}
+	c.compareStorage(t, copyAgain)
 	c.compareRetention(t)
+}
+
+// compareStorage checks where the destination keeps the records that it has copied.
+func (c *comparison) compareStorage(t *Topic, copyAgain string) {
+	remedy := "repair the remote store"
+	if t.State == Copying && t.Lost == "" && c.Purpose != FailingOver {
+		remedy += "; if the topic's objects are lost, " + copyAgain
+	}
+	for _, p := range t.Destination {
+		if p.TierError != "" {
+			c.about(api.KindRecords, t.Name, "").add(t.State == Copying, remedy, "the destination cannot read the tiered records of %s: %s", p.Name(), p.TierError)
+		}
+	}
+	if t.State == Copying && t.Replicas < t.WantedReplicas {
+		c.about(api.KindTopics, t.Name, "").warn(
+			fmt.Sprintf("with enough brokers, run ottla rebalance --topic %s --replication-factor %d --execute", t.Name, t.WantedReplicas),
+			"topic %s has replication factor %d at the destination, instead of %d", t.Name, t.Replicas, t.WantedReplicas)
+	}
 }
 
 func (c *comparison) compareCopy(t *Topic, copyAgain string) {
@@ -185,12 +208,16 @@ func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePart
 }
 
 // comparePromoted checks a topic of an earlier wave or of a rehearsal.
-func (c *comparison) comparePromoted(t *Topic, copyAgain string) {
+func (c *comparison) comparePromoted(t *Topic, copyAgain, exclude string) {
 	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and " + c.accepting(api.KindRecords)
 	repair := "repair the source, or " + c.accepting(api.KindRecords)
 	switch {
+	case t.IsEmptyAtSource:
+		c.about(api.KindTopics, t.Name, "").warn("move the client that has created it to the destination, and delete the empty topic at the source, or "+exclude,
+			"the source has re-created the promoted topic %s, without records", t.Name)
 	case t.IsRecreated:
-		c.about(api.KindTopics, t.Name, "").block("save its records, and "+copyAgain,
+		c.about(api.KindTopics, t.Name, "").block("move its clients to the destination, copy its new records yourself, and "+exclude+
+			"; only if the promotion was a rehearsal, "+copyAgain,
 			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
 	case t.IsUnread:
 		c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), repair, "the promoted topic %s was not compared: %s", t.Name, t.Lost)

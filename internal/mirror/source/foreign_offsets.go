@@ -48,7 +48,8 @@ func (c *Cluster) FillHidden(addr string, tails []Tail, done func(map[Partition]
 					d := empty[t.Partition]
 					next, hasNext := later[t.Partition]
 					localStart, hasStart := localStarts[t.Partition]
-					if hasNext && (next < t.Offset || next >= d.HighWatermark) && hasStart && localStart <= t.Offset {
+					// A match below the tail is an earlier record with a later timestamp, which hides any in the tail.
+					if hasNext && (next < 0 || next >= d.HighWatermark) && hasStart && localStart <= t.Offset {
 						b := record.NewBuilder(t.Offset, record.None)
 						b.SetLastOffset(d.HighWatermark - 1)
 						d.Records, _ = b.Build() // its range is small

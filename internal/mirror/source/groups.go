@@ -56,15 +56,21 @@ func (c *Cluster) Groups(m *Metadata, pattern *regexp.Regexp, done func([]Group,
 			next(err)
 		})
 	}, func(err error) {
-		slices.SortFunc(groups, func(a, b Group) int {
-			return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.coordinator, b.coordinator))
+		c.FindUnlisted(m, namesIn(pattern), groups, func(idle []Group, findErr error) {
+			groups = append(groups, idle...)
+			slices.SortFunc(groups, func(a, b Group) int {
+				return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.coordinator, b.coordinator))
+			})
+			done(groups, cmp.Or(err, findErr))
 		})
-		done(groups, err)
 	})
 }
 
 // HasMembers reports whether a group's state is that of a group with members.
 func HasMembers(state string) bool { return state != "Empty" && state != "Dead" }
+
+// IsListedWithMembers is false for a source that is too old to list the states of groups.
+func (g Group) IsListedWithMembers() bool { return g.state != "" && HasMembers(g.state) }
 
 // inBatches calls step for the groups of each coordinator, a batch at a time. A group without a known coordinator
 // goes to every broker, because FindCoordinator could make the source create __consumer_offsets.

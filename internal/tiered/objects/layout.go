@@ -56,7 +56,7 @@ type Source func(Range) ([]byte, error)
 type Layout interface {
 	// Prefix returns the directory of a partition's objects, with a final slash.
 	Prefix(p catalog.PartitionID) string
-	// Keys returns all keys that a segment may have.
+	// Keys returns all keys that a segment may have. The first is that of its records.
 	Keys(s *catalog.Segment) []string
 	// Pack returns the objects of a segment in the order of their upload.
 	Pack(s *catalog.Segment, f Files) ([]Object, error)

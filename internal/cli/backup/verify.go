@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -115,46 +114,4 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 		}
 		return result.Problems, source.ForBackup(err)
 	}, cmp.Or(err, atErr, clusterErr)
-}
-
-func newExpire(s *command.Streams) *cobra.Command {
-	cmd := newSubcommand(s, "expire --store URL --keep DURATION", "Delete what only older checkpoints need", (*session).expire)
-	cmd.Long = `Every time within --keep stays restorable, and the newest checkpoint always does. Older records stay as long as
-one of those checkpoints has them. The command may run beside a backup and a restore.`
-	cmd.Flags().String("keep", "", "the `duration` that stays restorable, such as 30d")
-	cmd.Flags().Bool("dry-run", false, "count the objects, and delete nothing")
-	return cmd
-}
-
-func (s *session) expire() error {
-	if !s.cmd.Flags().Changed("keep") {
-		return command.Usage("--keep is missing")
-	}
-	keep, err := s.duration("keep", 0)
-	if err != nil {
-		return err
-	}
-	dryRun, _ := s.cmd.Flags().GetBool("dry-run")
-	return s.await(func(a *archive.Archive) error {
-		e, err := upkeep.Expire(a, time.Now().Add(-keep).UnixMilli(), dryRun)
-		switch {
-		case err != nil:
-			return err
-		case e.Oldest == nil:
-			s.printf("No checkpoint is old enough to expire.")
-			return nil
-		case e.Held != nil:
-			s.printf("A restore holds the checkpoint of %s, so its objects stay until a later run.", archive.FormatTime(e.Held.TimeMs))
-		}
-		verb, tense := "Deleted", "now begins"
-		if dryRun {
-			verb, tense = "Would delete", "would begin"
-		}
-		s.printf("%s %d checkpoints and %d data objects with %s. The backup %s at %s.",
-			verb, e.Checkpoints, e.DataObjects, size(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
-		if len(e.Damage) > 0 {
-			return fmt.Errorf("%d expired checkpoints cannot be read, and stay with their data objects: %w; run ottla backup verify", len(e.Damage), e.Damage[0])
-		}
-		return nil
-	})
 }

@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+)
+
+func (r *mirrorRun) findings() string { return fmt.Sprint(r.plan(api.Cutover{}).Findings) }
+
+func (r *mirrorRun) expectFinding(text string, want bool) {
+	r.t.Helper()
+	all := r.findings()
+	r.expect(strings.Contains(all, text) == want, "want %q to be %t in %s", text, want, all)
+}
+
+func TestPromotionAwaitsALostRemoteTier(t *testing.T) {
+	r := newTieredMirror(t)
+	r.expectSameValues(0, 20) // fills the cache
+	r.expectFinding("tiered records", false)
+	r.expectFinding("[retention]", false)
+	maps.DeleteFunc(r.Bucket().Objects, func(key string, _ []byte) bool { return strings.HasPrefix(key, "mirror/") })
+	r.staysRefused(api.Promotion{}, "cannot read the tiered records of t-0")
+	r.expectFinding("ottla topics --delete --topic t", true)
+	r.deleteTopic(r.dst, "t")
+	r.RunFor(10 * time.Second)
+	r.awaitRemote(r.dst, 20)
+	r.promote(api.Promotion{})
+	r.expectSameValues(0, 20)
+}
+
+func TestPromotionAfterAClientHasRecreatedAnEarlierWave(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.promote(api.Promotion{Topics: []string{"t"}})
+	r.deleteTopic(r.src, "t")
+	r.must(r.src.createTopic("t", 1, 1))
+	r.RunFor(time.Second)
+	r.expectFindings(api.Cutover{}, "without records")
+	r.produce(r.src, "t", "late=1")
+	r.expectFindings(api.Cutover{}, "!--exclude")
+	r.must(r.alterMirror(api.Spec{Exclude: new("t")}))
+	r.promote(api.Promotion{})
+}
+
+func TestPromotionWarnsOfWhatStaysBehind(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 3}, oneNode())
+	r.must(r.src.createTopic("t", 1, 3))
+	r.must(r.src.createTopic("__connect_offsets", 1, 3))
+	r.produce(r.src, "t", "a=1", "b=1")
+	r.commit(r.src, "g", "t", 1, 0)
+	r.must(r.create(r.spec(".*")))
+	r.RunFor(20 * time.Second)
+	r.commit(r.src, "g", "t", 2, 0)
+	r.expectFinding("has recently committed", true)
+	r.expectFinding("--topic t --replication-factor 3", true)
+	r.expectFinding("topic __connect_offsets is not copied", true)
+	r.expectFinding("__consumer_offsets", false)
+	r.RunFor(20 * time.Second)
+	r.expectFinding("has recently committed", false)
+	r.promote(api.Promotion{})
+}
