@@ -132,7 +132,7 @@ acl, uuid, backup/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source < backup;
 backup/archive, mirror/source < backup/upkeep;
-backup/archive, mirror/api, mirror/source < backup/restore;
+backup/archive, mirror/api, mirror/source, storage/space < backup/restore;
 
 # one process
 image < telemetry < server;
@@ -173,7 +173,7 @@ cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin, cli/progress, env/real, mirror/cutover, mirror/source, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
-cli/admin, cli/progress, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
+cli/admin, cli/progress, cli/serve, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, registration < cli/partition;

@@ -63,7 +63,7 @@ func runService(m machine) {
 	contains(m.t, service.run("/usr/lib/ottla/bin/kafka-topics.sh", "--bootstrap-server", "localhost:9092", "--list"), "orders")
 	const backupUnit = "usr/lib/systemd/system/ottla-backup.service"
 	flags := "--bootstrap-server localhost:9092 --store file:///var/lib/ottla/backup --once"
-	backup := strings.Replace(field(backupUnit, "ExecStart=(.*)"), "$"+field(backupUnit, `# (\w+)=--`), flags, 1)
+	backup := strings.Replace(field(backupUnit, "ExecStart=(.*)"), "$"+field(field(backupUnit, "EnvironmentFile=/(.*)"), `#(\w+)=--`), flags, 1)
 	contains(m.t, service.run(strings.Fields(backup)...), "has 1 topics")
 	stop()
 }

@@ -45,6 +45,7 @@ func (b *build) packageContents() (contents files.Contents) {
 	add(files.TypeFile, "linux/ottla.service", "/usr/lib/systemd/system/ottla.service", 0o644)
 	add(files.TypeFile, "linux/ottla-backup.service", "/usr/lib/systemd/system/ottla-backup.service", 0o644)
 	add(files.TypeConfigNoReplace, "linux/server.properties", "/etc/ottla/server.properties", 0o644)
+	add(files.TypeConfigNoReplace, "linux/backup.env", "/etc/ottla/backup.env", 0o600)
 	add(files.TypeFile, b.licenses(), "/usr/share/doc/ottla/copyright", 0o644)
 	add(files.TypeFile, checkout+"/NOTICE", "/usr/share/doc/ottla/NOTICE", 0o644)
 	add(files.TypeFile, checkout+"/CHANGELOG.md", "/usr/share/doc/ottla/CHANGELOG.md", 0o644)

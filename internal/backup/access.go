@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,8 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// errNoClusterAccess is the only cause of a stale section with which a single run still succeeds. Managed
-// services grant nobody these rights.
+// errNoClusterAccess does not fail a single run, because managed services
+// grant nobody these rights.
 var errNoClusterAccess = errors.New("the cluster refuses to list them; grant the user Describe and DescribeConfigs on the cluster")
 
 // isRefusal reports whether every broker would respond with an error.
@@ -29,10 +30,14 @@ func (r *round) isRead(section archive.Section, err error) bool {
 	switch {
 	case err == nil, errors.Is(err, source.ErrNoAuthorizer):
 		return true
+	case section == archive.GroupSettings && (isRefusal(err) || errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.InvalidRequest)):
+		r.checkpoint.Stale[section] = "the cluster refuses to describe them; grant the user DescribeConfigs on the groups"
 	case isRefusal(err):
 		r.checkpoint.Stale[section] = errNoClusterAccess.Error()
 	default:
-		r.checkpoint.Stale[section] = fmt.Sprintf("cannot read the %s: %v", section, source.ForBackup(err))
+		err = fmt.Errorf("cannot read the %s: %w", section, err)
+		r.checkpoint.Stale[section] = err.Error()
+		r.unread = cmp.Or(r.unread, err)
 	}
 	return false
 }

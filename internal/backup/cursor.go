@@ -21,6 +21,13 @@ type cursor struct {
 
 func (r *round) currentCursors() (cursors []*cursor) {
 	for _, p := range r.working() {
+		if p.isBackingOff(true /* isCurrent */) {
+			p.err = errSlowCopy
+			continue
+		}
+		if p.Current.End == p.Current.First { // an empty copy has missed no deletion
+			p.Current.SyncedMs = r.task.NowMs()
+		}
 		cursors = append(cursors, &cursor{partition: p, copy: &p.Current})
 	}
 	return cursors
@@ -30,10 +37,10 @@ func (r *round) currentCursors() (cursors []*cursor) {
 func (r *round) nextCursors() (cursors []*cursor) {
 	for _, p := range r.working() {
 		isDue := p.topic.IsCompacted() && r.checkpoint.FromMs-p.Current.CreatedMs >= r.FullCopyInterval.Milliseconds()
-		if p.Next == nil && isDue && p.Start < p.Current.End && p.Current.End >= p.target() {
+		if p.Next == nil && isDue && p.Start < p.Current.End && p.Current.End >= p.target() && !p.isBackingOff(false /* isCurrent */) {
 			p.Next = new(r.newCopy(p.Start))
 		}
-		if p.Next != nil {
+		if p.Next != nil && !p.mustCompare {
 			cursors = append(cursors, &cursor{partition: p, copy: p.Next})
 		}
 	}
@@ -49,7 +56,14 @@ func (k *cursor) limit() int64 {
 	return k.Current.End
 }
 
-func (k *cursor) wantsMore() bool { return !k.hasFailed && k.copy.End < k.limit() }
+func (k *cursor) wantsMore() bool { return !k.hasFailed && (k.mustCompare || k.copy.End < k.limit()) }
+
+func (k *cursor) fetchOffset() int64 {
+	if k.mustCompare {
+		return k.copy.End - 1
+	}
+	return k.copy.End
+}
 
 func (k *cursor) fail(err error) {
 	if k.hasFailed = true; k.isCurrent() {
@@ -63,8 +77,21 @@ func (k *cursor) onFetched(d *protocol.FetchResponsePartitionData) bool {
 		k.fail(fmt.Errorf("broker %s responds to a fetch with %s", k.leader.Addr, kerr.Name(d.ErrorCode)))
 		return false
 	}
-	d.Records = source.WithoutBatchesBelow(d.Records, k.copy.End)
-	batches, hasGap, err := wholeBatches(d.Records, k.copy.End, k.limit(), k.topic.IsCompacted())
+	d.Records = source.WithoutBatchesBelow(d.Records, k.fetchOffset())
+	fetched := d.Records
+	if k.mustCompare {
+		first, rest, err := record.NextStored(fetched)
+		if len(fetched) == 0 || errors.Is(err, record.ErrShort) { // the response was full
+			return false
+		}
+		if !k.compareLast(fetched) {
+			return true
+		}
+		if first.NextOffset() <= k.copy.End {
+			fetched = rest
+		}
+	}
+	batches, hasGap, err := wholeBatches(fetched, k.copy.End, k.limit(), k.topic.IsCompacted())
 	if err == nil && hasGap {
 		if k.mayHaveMissedDeletions() {
 			k.startOver()
@@ -74,7 +101,7 @@ func (k *cursor) onFetched(d *protocol.FetchResponsePartitionData) bool {
 			k.r.checkpoint.TimeMs = k.r.task.NowMs() + 1
 		}
 		k.copy.Needs = max(k.copy.Needs, d.HighWatermark)
-		batches, _, err = wholeBatches(d.Records, k.copy.End, k.limit(), k.topic.IsCompacted())
+		batches, _, err = wholeBatches(fetched, k.copy.End, k.limit(), k.topic.IsCompacted())
 	}
 	if err == nil && len(batches) > 0 {
 		err = k.store(batches)
@@ -122,21 +149,23 @@ func (k *cursor) mayHaveMissedDeletions() bool {
 
 // startOver gives a copy up, because its records may have been deleted unnoticed.
 func (k *cursor) startOver() {
-	switch {
-	case !k.isCurrent():
+	k.backOff(k.isCurrent())
+	if !k.isCurrent() {
 		k.r.logger.Warn("A full copy of a compacted partition took longer than delete.retention.ms, and starts again; raise that setting or the throttle",
 			"partition", k.name)
-		k.Next, k.hasFailed = nil, true
-	case k.hasRestarted:
-		k.fail(errors.New("a full copy takes longer than delete.retention.ms; raise that setting"))
-	default:
-		k.r.logger.Warn("The backup was behind for longer than delete.retention.ms, and may have missed deletions; copying the partition anew",
-			"partition", k.name, "behindSince", archive.FormatTime(k.copy.SyncedMs))
-		if k.r.status.FullCopies++; k.copy.CreatedMs >= k.r.startedMs {
-			k.r.overdue[k.topic.name] = true
-		}
-		k.hasRestarted = true
-		k.restart(k.Start)
+		k.Next = nil
+		k.hasFailed = true
+		return
+	}
+	k.r.logger.Warn("The backup was behind for longer than delete.retention.ms, and may have missed deletions; copying the partition anew",
+		"partition", k.name, "behindSince", archive.FormatTime(k.copy.SyncedMs))
+	k.r.status.FullCopies++
+	if k.copy.CreatedMs >= k.r.startedMs {
+		k.r.overdue[k.topic.name] = true
+	}
+	k.restart(k.Start)
+	if k.isBackingOff(true /* isCurrent */) {
+		k.fail(errSlowCopy)
 	}
 }
 
@@ -160,7 +189,12 @@ func (k *cursor) store(batches []byte) error {
 			c.LastEpoch = b.LeaderEpoch()
 			c.MaxTimestamp = b.MaxTimestamp()
 		}
-		if c.Open, c.End = open, b.NextOffset(); marker != nil && k.isCurrent() {
+		if len(rest) == 0 {
+			c.LastRecord = recordChecksum(b, b.LastOffset())
+		}
+		c.Open = open
+		c.End = b.NextOffset()
+		if marker != nil && k.isCurrent() {
 			markers = append(markers, *marker)
 		}
 	}

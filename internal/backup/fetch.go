@@ -109,7 +109,7 @@ func (c *copier) send(f *fetch) {
 	}
 	positions := make([]source.Position, len(f.cursors))
 	for i, k := range f.cursors {
-		positions[i] = source.Position{Partition: k.name, Offset: k.copy.End}
+		positions[i] = source.Position{Partition: k.name, Offset: k.fetchOffset()}
 	}
 	req, version := c.metadata.FetchRequest(positions, int32(maxBytes), int32(max(maxResponseBytes/len(positions), minPartitionBytes)), maxWait)
 	c.inFlight[f.addr]++
@@ -167,7 +167,9 @@ func (c *copier) onResponse(f *fetch) {
 func (c *copier) fillHidden(addr string, cursors []*cursor) {
 	var tails []source.Tail
 	for _, k := range cursors {
-		if k.wantsMore() && k.limit()-k.copy.End <= source.MaxHiddenOffsets {
+		if k.mustCompare && k.topic.IsCompacted() { // such a cluster's cleaner may have removed the last batch
+			k.mustCompare = false
+		} else if !k.mustCompare && k.wantsMore() && k.limit()-k.copy.End <= source.MaxHiddenOffsets {
 			tails = append(tails, source.Tail{Partition: k.name, LeaderEpoch: k.leader.Epoch, Offset: k.copy.End, LastTimestamp: k.copy.MaxTimestamp})
 		}
 	}

@@ -42,7 +42,7 @@ func (r *round) readGroups() {
 		r.isRead(archive.Groups, err)
 		return
 	}
-	groups, failure := archive.Table[archive.Group]{}, cmp.Or(listErr, settingsErr)
+	groups, failure := archive.Table[archive.Group]{}, listErr
 	for _, g := range listed {
 		old, read := state.Groups[g.ID], commits[g.ID]
 		if failure = cmp.Or(failure, read.Err); read.Err == nil {
@@ -70,6 +70,7 @@ func (r *round) readGroups() {
 	maps.DeleteFunc(groups, func(_ string, g *archive.Group) bool { return len(g.Offsets)+len(g.Settings) == 0 })
 	state.Groups = groups
 	r.isRead(archive.Groups, failure)
+	r.isRead(archive.GroupSettings, settingsErr)
 }
 
 // checkCoordinators fails if some groups have no coordinator. The other brokers then list theirs without an error.

@@ -27,8 +27,8 @@ type partition struct {
 
 	// The readings: the log start offset, and the high watermark twice.
 	start, first, second int64
-	isTruncated          bool // the log no longer has the copy's last batch
-	hasRestarted         bool
+	isTruncated          bool         // the log no longer has the copy's last batch
+	mustCompare          bool         // the next fetch is for the copy's last record
 	late                 []cut.Marker // the commit markers from first on
 }
 
@@ -72,12 +72,9 @@ func (p *partition) reconcile() {
 	start := min(p.start, p.second)
 	switch {
 	case c.End > c.First && (isOlder || p.isTruncated || p.second < max(c.End, c.Needs)):
-		r.logger.Warn("The cluster has lost records that the backup has, as after an unclean election; copying the partition anew. "+
-			"Earlier checkpoints keep those records", "partition", p.name, "copiedTo", c.End, "highWatermark", p.second)
-		r.status.FullCopies++
-		p.restart(start)
+		p.restartAfterLoss()
 	case start > c.End:
-		if p.topic.previous != nil && (c.End > 0 || c.CreatedMs < r.checkpoint.FromMs && p.topic.FirstMs > 0) {
+		if p.topic.previous != nil && (c.End > 0 || c.CreatedMs < r.checkpoint.FromMs && p.topic.FirstMs > 0) && !p.isPurged(start) {
 			p.noteMissed(start)
 		}
 		p.restart(start)
@@ -89,6 +86,7 @@ func (p *partition) reconcile() {
 	if p.LeaderEpoch = max(p.leader.Epoch, 0); p.Next != nil && p.Next.End < p.Start {
 		p.Next = nil
 	}
+	p.mustCompare = p.mayHaveBeenReplaced()
 }
 
 func (p *partition) noteMissed(start int64) {
@@ -123,12 +121,16 @@ func (p *partition) finish() error {
 		return p.err
 	case c.End < p.target():
 		return fmt.Errorf("the copy is at offset %d of %d", c.End, p.target())
+	case p.mustCompare:
+		return errors.New("its last record has not been compared with the cluster's yet")
 	case len(p.Aborts) > 0 && c.Needs > p.first:
 		return errors.New("the cleaner may have removed values in favor of a transaction that is too late for this checkpoint")
 	}
 	if next := p.Next; next != nil && next.End == p.Current.End && next.Needs <= p.first {
 		p.Current, p.Next = *next, nil
+		delete(p.r.backoffs, backoffKey{p.name, false})
 	}
+	delete(p.r.backoffs, backoffKey{p.name, true})
 	p.Current.SyncedMs = 0
 	return nil
 }

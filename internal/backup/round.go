@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,7 +28,10 @@ type round struct {
 	hasTransactions bool            // some broker lists a transactional id
 	isSilent        map[string]bool // the brokers that have failed to respond, by address
 
-	bytes        int64
+	unread   error                        // the first failure to read a section, unless the cluster refuses it
+	consumed map[source.Partition][]int64 // see committedOffsets
+
+	hasProgress  bool
 	isUnfinished bool // the time for copying has run out
 }
 
@@ -99,11 +101,13 @@ func (r *round) decide() {
 		c.TimeMs = r.last.TimeMs + 1
 	}
 	isComplete := true
+	r.continued = map[uint64]bool{}
 	for _, p := range r.partitions {
 		r.cut.Decide(p.Partition, p.late)
 		if err := p.finish(); err != nil {
 			p.topic.err, isComplete = cmp.Or(p.topic.err, fmt.Errorf("partition %d: %w", p.name.Index, err)), false
 		}
+		r.continued[p.Current.ID] = p.err == nil && !p.mustCompare
 	}
 	r.cut.Forget(c.State.Partitions, isComplete)
 	for _, p := range r.partitions {
@@ -112,7 +116,7 @@ func (r *round) decide() {
 		}
 	}
 	for _, t := range r.topics {
-		switch t.err = source.ForBackup(t.err); {
+		switch {
 		case t.err == nil:
 			t.FirstMs, t.Lacks, t.WholeMs = cmp.Or(t.FirstMs, c.TimeMs), "", 0
 			delete(r.overdue, t.name)
@@ -124,19 +128,14 @@ func (r *round) decide() {
 	}
 }
 
-// shortfall returns the first thing that the checkpoint lacks, apart from ACLs and quotas that the user may not read.
+// shortfall returns the first thing that the checkpoint lacks, apart from the sections that the user may not read.
 func (r *round) shortfall() error {
 	for _, t := range r.topics {
 		if t.err != nil {
 			return fmt.Errorf("topic %s: %w", t.name, t.err)
 		}
 	}
-	for _, section := range slices.Sorted(maps.Keys(r.checkpoint.Stale)) {
-		if cause := r.checkpoint.Stale[section]; cause != errNoClusterAccess.Error() {
-			return errors.New(cause)
-		}
-	}
-	return nil
+	return r.unread
 }
 
 // setback fails while a topic's copy starts over. Its records are then no progress, since the next copy is no faster.

@@ -60,7 +60,7 @@ func (r *round) readTopics() (err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.metadata.Topics)) {
 		switch at := r.metadata.Topics[name]; {
-		case at.IsInternal || !r.Topics.MatchString(name):
+		case at.IsInternal || !r.selects(name):
 		case strings.HasPrefix(name, "__"):
 			if r.isNew("topic " + name) {
 				r.logger.Warn("The backup leaves out a topic whose name begins with two underscores", "topic", name)
@@ -71,6 +71,9 @@ func (r *round) readTopics() (err error) {
 	}
 	if err := r.checkFirstRound(); err != nil {
 		return err
+	}
+	for _, name := range slices.DeleteFunc(r.last.State.Topics.Keys(), r.selects) {
+		r.logger.Warn("The backup drops a topic that --topics or --exclude now leaves out; earlier checkpoints have it until they expire", "topic", name)
 	}
 	for _, required := range r.Required {
 		if !slices.ContainsFunc(namesOf(r.topics), required.MatchString) && r.isNew("pattern "+required.String()) {
@@ -85,13 +88,26 @@ func (r *round) readTopics() (err error) {
 
 // checkFirstRound refuses a pattern or a login with which the backup would be of no use.
 func (r *round) checkFirstRound() error {
+	if r.status.Checkpoints == 0 && len(r.topics) == 0 && !r.hasLostAllTopics() {
+		return errors.New("no topic of the cluster matches --topics; check it and --exclude, and that the user has Describe on the topics")
+	}
 	if r.last.Number > 0 {
 		return nil
 	}
-	if len(r.topics) == 0 {
-		return errors.New("no topic of the cluster matches --topics; check it, and that the user has Describe on the topics")
-	}
 	return task.Do(r.task, func(done func(error)) { r.cluster.CheckRead(r.metadata, namesOf(r.topics), done) })
+}
+
+// hasLostAllTopics reports whether deletions, and no change of the patterns, explain a checkpoint without topics.
+func (r *round) hasLostAllTopics() bool {
+	if slices.ContainsFunc(r.last.State.Topics.Keys(), func(name string) bool { return !r.selects(name) }) {
+		return false
+	}
+	for _, d := range r.checkpoint.State.Deleted {
+		if r.selects(d.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 func namesOf(topics []*topic) []string {
@@ -108,8 +124,7 @@ func (r *round) dropDeletedTopics() error {
 	state := r.checkpoint.State
 	var suspects []string
 	for _, name := range state.Topics.Keys() {
-		if at := r.metadata.Topics[name]; !r.Topics.MatchString(name) {
-			r.logger.Warn("The backup drops a topic that --topics no longer matches; earlier checkpoints still have it", "topic", name)
+		if at := r.metadata.Topics[name]; !r.selects(name) {
 			r.dropTopic(name).IsExcluded = true
 		} else if at == nil || topicID(name, at) != state.Topics[name].ID {
 			suspects = append(suspects, name)
@@ -137,10 +152,7 @@ func (r *round) dropDeletedTopics() error {
 func (r *round) dropTopic(name string) *archive.Deleted {
 	state := r.checkpoint.State
 	t := state.Topics[name]
-	deleted := &archive.Deleted{Name: name, Partitions: t.Partitions, FirstMs: t.FirstMs, LastMs: r.last.TimeMs}
-	if t.Lacks != "" {
-		deleted.LastMs = t.WholeMs
-	}
+	deleted := &archive.Deleted{Name: name, Partitions: t.Partitions, FirstMs: t.FirstMs, LastMs: t.LastWholeMs(r.last)}
 	delete(state.Topics, name)
 	for i := range t.Partitions {
 		delete(state.Partitions, archive.PartitionKey(t.ID, i))

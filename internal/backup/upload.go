@@ -60,7 +60,7 @@ func (r *round) upload(t *topic, e archive.Extent, batches []byte) {
 	}
 	e.Bytes, e.CRC = int32(len(batches)), archive.Checksum(batches)
 	o.body, o.extents = append(o.body, batches...), append(o.extents, e)
-	r.bytes += int64(len(batches))
+	r.hasProgress = true
 }
 
 func (r *round) ship(o *openObject) {

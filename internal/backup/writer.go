@@ -39,6 +39,7 @@ type Options struct {
 	Bootstrap []string
 	ClientID  string
 	Topics    *regexp.Regexp
+	Exclude   *regexp.Regexp // may be nil
 	// Required are the alternatives of Topics, each of which should match some topic.
 	Required []*regexp.Regexp
 	Groups   *regexp.Regexp
@@ -54,6 +55,10 @@ type Options struct {
 	Once bool
 	// OnStatus is called on the task's queue after each attempt at a checkpoint.
 	OnStatus func(Status)
+}
+
+func (o *Options) selects(topic string) bool {
+	return archive.Selection{Topics: o.Topics, Exclude: o.Exclude}.Has(topic)
 }
 
 // Status is what a backup has done since it started.
@@ -98,7 +103,10 @@ type writer struct {
 	warned     map[string]bool
 	startedMs  int64
 	// overdue has the topics in which the writer has given up a copy that it began itself, and that were not whole since.
-	overdue map[string]bool
+	overdue  map[string]bool
+	backoffs map[backoffKey]backoff
+	// continued has the copies whose last record the last round has seen in the cluster, or had no cause to doubt.
+	continued map[uint64]bool
 }
 
 // Run writes checkpoints until it is stopped or fenced. It returns the failure of its first attempt, since
@@ -107,9 +115,9 @@ func Run(t *task.Task, o Options) error {
 	w := &writer{
 		Options: o, task: t, logger: t.Env.Logger(), archive: &archive.Archive{Task: t, Store: o.Store}, name: archive.Owner(t.Env.Rand().Uint64()),
 		idle: map[string][]*rpc.Client{}, olderSince: map[uint64]time.Duration{}, warned: map[string]bool{},
-		startedMs: t.NowMs(), overdue: map[string]bool{}, addresses: map[int32]string{},
+		startedMs: t.NowMs(), overdue: map[string]bool{}, addresses: map[int32]string{}, backoffs: map[backoffKey]backoff{},
 	}
-	w.cluster = source.New(source.Options{Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap})
+	w.cluster = source.New(source.Options{Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap, IsBackup: true})
 	defer w.close()
 	if err := w.resume(); err != nil {
 		return err
@@ -117,7 +125,7 @@ func Run(t *task.Task, o Options) error {
 	progressed, nextWarning := t.Env.Monotonic(), t.Env.Monotonic()
 	for {
 		r := &round{writer: w, started: t.Env.Monotonic(), isSilent: map[string]bool{}}
-		err := source.ForBackup(r.run())
+		err := r.run()
 		if w.report(err); errors.As(err, new(fatal)) || err != nil && w.status.Checkpoints == 0 {
 			return err
 		}
@@ -128,7 +136,7 @@ func Run(t *task.Task, o Options) error {
 				w.logger.Warn("Cannot write a checkpoint; retrying", "error", err, "lastCheckpoint", archive.FormatTime(w.last.TimeMs))
 				nextWarning = now + warningInterval
 			}
-		case r.isUnfinished && r.bytes > 0:
+		case r.isUnfinished && r.hasProgress:
 			if pause = 0; r.setback() == nil {
 				progressed = now
 			}
@@ -156,6 +164,7 @@ func (w *writer) close() {
 func (w *writer) report(err error) {
 	if err != nil {
 		w.status.Failures++
+		w.continued = nil
 	} else {
 		w.status.Checkpoints++
 	}

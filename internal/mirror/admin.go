@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -201,7 +200,8 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		func(next func(error)) {
 			l.Metadata(nil, func(m *source.Metadata, err error) {
 				if metadata = m; err != nil {
-					err = fmt.Errorf("broker %d cannot use the source; check --source and --source-config: %w", s.Config.NodeID, l.explainClose(err))
+					err = api.Errorf(kerr.BrokerNotAvailable, "broker %d cannot use the source; check --source and --source-config: %v",
+						s.Config.NodeID, l.explainClose(err))
 				}
 				next(err)
 			})

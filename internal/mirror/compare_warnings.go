@@ -35,6 +35,10 @@ func (r *reading) noteUnchecked(remedy, format string, args ...any) {
 	r.clusters.Unchecked = append(r.clusters.Unchecked, api.Finding{Text: fmt.Sprintf(format, args...), Remedy: remedy})
 }
 
+func (r *reading) noteUncheckedSettings(remedy, text string) {
+	r.clusters.Unchecked = append(r.clusters.Unchecked, api.Finding{Text: text, Remedy: remedy, IsAboutSettings: true})
+}
+
 // whyUnread explains why the source has not listed something, for which it wants an operation on the cluster.
 func whyUnread(err error, operation string) string {
 	switch {
@@ -81,7 +85,7 @@ func (r *reading) readSettings(done func()) {
 	copying := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return t.Phase == ledger.Promoted })
 	r.link.Settings(r.metadata, namesOf(copying), nil /* keys */, func(all map[string]source.Settings, err error) {
 		if err != nil {
-			r.noteUnchecked("try again", "the topics' settings were not compared: %v", err)
+			r.noteUncheckedSettings("try again", "the topics' settings were not compared: "+err.Error())
 		}
 		for i := range r.clusters.Topics {
 			t := &r.clusters.Topics[i]
@@ -131,7 +135,7 @@ func (r *reading) readGroupSettings(done func()) {
 	}
 	r.link.GroupSettings(r.metadata, r.m.groupPattern, func(all map[string]map[string]string, err error) {
 		if err != nil {
-			r.noteUnchecked("grant DescribeConfigs on the groups to the mirror's user", "not all groups' settings were compared: %v", err)
+			r.noteUncheckedSettings("grant DescribeConfigs on the groups to the mirror's user", "not all groups' settings were compared: "+err.Error())
 		}
 		for _, id := range slices.Sorted(maps.Keys(all)) {
 			g, ours := cutover.GroupSettings{Group: id}, r.m.s.img.Configs.Get(image.ResourceGroup, id)

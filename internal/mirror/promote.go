@@ -181,6 +181,7 @@ func (p *promotion) compare(next func(error)) {
 		case !f.Blocks:
 		case !slices.Contains(p.Accept, f.Kind):
 			p.waitFor("%v", f)
+			p.progress.Blocking = append(p.progress.Blocking, f)
 		case f.Group == "":
 			p.incomplete[f.Topic] = true
 		}
@@ -197,6 +198,7 @@ func (p *promotion) compare(next func(error)) {
 
 // announce reports the findings that do not block. It ends the attempt if the caller has yet to say that records will be deleted.
 func (p *promotion) announce(next func(error)) {
+	p.progress.Unread = p.clusters.Unread
 	p.progress.Findings = cutover.Compare(&p.clusters)
 	p.progress.IsAnnouncement = p.Announce && len(p.copying) > 0 &&
 		slices.ContainsFunc(p.progress.Findings, func(f api.Finding) bool { return f.Kind == api.KindRetention })

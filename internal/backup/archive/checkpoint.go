@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"sync"
 	"time"
 )
 
@@ -53,9 +54,10 @@ type Section string
 
 // The sections.
 const (
-	Groups Section = "groups"
-	ACLs   Section = "ACLs"
-	Quotas Section = "quotas"
+	Groups        Section = "groups"
+	GroupSettings Section = "group settings"
+	ACLs          Section = "ACLs"
+	Quotas        Section = "quotas"
 )
 
 // FormatTime prints a time so that --at accepts it and selects the same checkpoint.
@@ -91,17 +93,50 @@ func (c *Checkpoint) Encode() []byte {
 	return out.Bytes()
 }
 
+// decoder reads the object of a checkpoint.
+type decoder func(object []byte, number int64) (*Checkpoint, error)
+
 func decode(object []byte, number int64) (*Checkpoint, error) {
-	r, err := gzip.NewReader(bytes.NewReader(object))
-	if err != nil {
+	return inflate(object, func(text []byte) (*Checkpoint, error) { return parse(text, number) })
+}
+
+// decodeExtents leaves the state out, whose parsing would take most of a restore's CPU time. Encode writes
+// the fields in a fixed order, and no JSON string has a bare quote. Any other layout is parsed whole.
+func decodeExtents(object []byte, number int64) (*Checkpoint, error) {
+	return inflate(object, func(text []byte) (*Checkpoint, error) {
+		state, objects := bytes.Index(text, []byte(`,"state":{`)), bytes.LastIndex(text, []byte(`,"objects":[{"key":`))
+		if 0 < state && state < objects {
+			text = append(text[:state], text[objects:]...)
+		}
+		return parse(text, number)
+	})
+}
+
+// inflater is reused, since a restore reads thousands of checkpoints in a second.
+type inflater struct {
+	reader gzip.Reader
+	text   bytes.Buffer
+}
+
+var inflaters = sync.Pool{New: func() any { return new(inflater) }}
+
+// inflate lends an object's text to read.
+func inflate(object []byte, read func(text []byte) (*Checkpoint, error)) (*Checkpoint, error) {
+	z, _ := inflaters.Get().(*inflater)
+	defer inflaters.Put(z)
+	z.text.Reset()
+	if err := z.reader.Reset(bytes.NewReader(object)); err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(r, maxCheckpointBytes))
-	if err != nil {
+	if _, err := z.text.ReadFrom(io.LimitReader(&z.reader, maxCheckpointBytes)); err != nil {
 		return nil, err
 	}
+	return read(z.text.Bytes())
+}
+
+func parse(text []byte, number int64) (*Checkpoint, error) {
 	c := new(Checkpoint)
-	err = json.Unmarshal(text, c) // which goes on after a field of another type
+	err := json.Unmarshal(text, c) // which goes on after a field of another type
 	switch {
 	case c.Version > Version:
 		return nil, fmt.Errorf("checkpoint %d has version %d: %w", number, c.Version, ErrNewerFormat)

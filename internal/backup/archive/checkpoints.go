@@ -55,6 +55,10 @@ func (a *Archive) Range() (Range, error) {
 
 // ReadFrom returns a checkpoint as it is stored under a prefix.
 func (a *Archive) ReadFrom(prefix string, number int64, done func(*Checkpoint, error)) {
+	a.readFrom(prefix, number, decode, done)
+}
+
+func (a *Archive) readFrom(prefix string, number int64, decode decoder, done func(*Checkpoint, error)) {
 	key := NumberedKey(prefix, number)
 	a.Get(key, func(object []byte, err error) {
 		if err != nil {
@@ -71,12 +75,21 @@ func (a *Archive) ReadFrom(prefix string, number int64, done func(*Checkpoint, e
 
 // Read returns a checkpoint as it is stored, from its spare if need be.
 func (a *Archive) Read(number int64, done func(*Checkpoint, error)) {
-	a.ReadFrom(CheckpointPrefix, number, func(c *Checkpoint, err error) {
+	a.readEither(number, decode, done)
+}
+
+// ReadExtents is a faster Read for a caller that does not use the state.
+func (a *Archive) ReadExtents(number int64, done func(*Checkpoint, error)) {
+	a.readEither(number, decodeExtents, done)
+}
+
+func (a *Archive) readEither(number int64, decode decoder, done func(*Checkpoint, error)) {
+	a.readFrom(CheckpointPrefix, number, decode, func(c *Checkpoint, err error) {
 		if !IsDamage(err) {
 			done(c, err)
 			return
 		}
-		a.ReadFrom(SparePrefix, number, func(spare *Checkpoint, spareErr error) {
+		a.readFrom(SparePrefix, number, decode, func(spare *Checkpoint, spareErr error) {
 			if IsDamage(spareErr) {
 				spareErr = err
 			}
@@ -119,6 +132,15 @@ func (a *Archive) Complete(stored *Checkpoint) (_ *Checkpoint, err error) {
 // Back passes the stored checkpoints from a number downwards to visit, until it returns false. It reads up
 // to width of them ahead. visit gets nil and the damage for one that is listed and cannot be read.
 func (a *Archive) Back(from int64, width int, visit func(number int64, c *Checkpoint, damage error) bool) error {
+	return a.back(from, width, decode, visit)
+}
+
+// BackExtents is a faster Back for a caller that does not use the states.
+func (a *Archive) BackExtents(from int64, width int, visit func(number int64, c *Checkpoint, damage error) bool) error {
+	return a.back(from, width, decodeExtents, visit)
+}
+
+func (a *Archive) back(from int64, width int, decode decoder, visit func(number int64, c *Checkpoint, damage error) bool) error {
 	var failure error
 	goesOn := true
 	err := a.List(CheckpointPrefix, NumberedKey(CheckpointPrefix, from+1), func(objects []env.ObjectInfo) bool {
@@ -132,7 +154,7 @@ func (a *Archive) Back(from int64, width int, visit func(number int64, c *Checkp
 			}
 		}
 		task.Each(a.Task, len(numbers), width, func(i int, done func(*Checkpoint, error)) {
-			a.Read(max(numbers[i], -numbers[i]), done)
+			a.readEither(max(numbers[i], -numbers[i]), decode, done)
 		}, func(i int, c *Checkpoint, err error) bool {
 			switch {
 			case err != nil && !IsDamage(err):

@@ -1,9 +1,9 @@
 package archive
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -11,11 +11,9 @@ import (
 
 // Piece is an extent with its place in the store.
 type Piece struct {
-	From, To int64
+	Extent
 	Key      string // "" for a hole: offsets of which no readable checkpoint has an extent
 	Position int64
-	Bytes    int32
-	CRC      uint32
 }
 
 // IsHole reports whether the piece stands for records that are lost.
@@ -24,112 +22,20 @@ func (p Piece) IsHole() bool { return p.Key == "" }
 // Offsets prints the piece's offsets.
 func (p Piece) Offsets() string { return fmt.Sprintf("offsets %d to %d", p.From, p.To-1) }
 
-// Pieces passes each extent of a checkpoint to visit, with the id of its copy.
-func (c *Checkpoint) Pieces(visit func(copyID uint64, p Piece)) {
+// EndPosition returns the position after the piece's last byte.
+func (p Piece) EndPosition() int64 { return p.Position + int64(p.Bytes) }
+
+// Pieces returns a checkpoint's extents in their stored order, in which each copy's offsets rise.
+func (c *Checkpoint) Pieces() (all []Piece) {
 	for _, o := range c.Objects {
+		all = slices.Grow(all, len(o.Extents))
 		var position int64
 		for _, e := range o.Extents {
-			visit(e.Copy, Piece{e.From, e.To, o.Key, position, e.Bytes, e.CRC})
+			all = append(all, Piece{e, o.Key, position})
 			position += int64(e.Bytes)
 		}
 	}
-}
-
-// CopyPiece is a piece with the id of its copy.
-type CopyPiece struct {
-	Copy uint64
-	Piece
-}
-
-// PiecesDownwards returns the pieces of some copies, with the highest offsets first.
-func (c *Checkpoint) PiecesDownwards(isWanted func(copyID uint64) bool) (all []CopyPiece) {
-	c.Pieces(func(id uint64, p Piece) {
-		if isWanted(id) {
-			all = append(all, CopyPiece{id, p})
-		}
-	})
-	slices.SortStableFunc(all, func(a, b CopyPiece) int { return cmp.Compare(b.To, a.To) })
 	return all
-}
-
-// Span is a range of a copy's offsets, and the pieces that cover it.
-type Span struct {
-	Copy     uint64
-	From, To int64
-	Pieces   []Piece // in order and without gaps; the first may begin before From
-}
-
-// Span returns the offsets that a restore of the partition has.
-func (p *Partition) Span() *Span {
-	return &Span{Copy: p.Current.ID, From: p.Start, To: p.Current.End}
-}
-
-// Lowest returns the offset down to which the span is covered while its pieces are in reverse.
-func (s *Span) Lowest() int64 {
-	if len(s.Pieces) == 0 {
-		return s.To
-	}
-	return s.Pieces[len(s.Pieces)-1].From
-}
-
-// Locate finds the pieces of spans in the checkpoints up to a number. It reads no further back than it
-// must. It returns the damage of the checkpoints that it needed and could not read, which may explain holes.
-func (a *Archive) Locate(number int64, spans []*Span) (damage []error, _ error) {
-	open := map[uint64]*Span{}
-	for _, s := range spans {
-		if s.From < s.To {
-			open[s.Copy] = s
-		}
-	}
-	if len(open) == 0 {
-		return nil, nil
-	}
-	var suspects []error // unreadable or absent since the last checkpoint that was read
-	next := number
-	err := a.Back(number, Width, func(n int64, c *Checkpoint, unreadable error) bool {
-		if n < next {
-			suspects = append(suspects, &Damage{NumberedKey(CheckpointPrefix, next), env.ErrObjectMissing})
-		}
-		if next = n - 1; c == nil {
-			suspects = append(suspects, unreadable)
-			return true
-		}
-		for _, p := range c.PiecesDownwards(func(id uint64) bool { return open[id] != nil }) {
-			if s := open[p.Copy]; s != nil {
-				if s.Prepend(p.Piece); s.Lowest() <= s.From {
-					delete(open, p.Copy)
-				}
-			}
-		}
-		return len(open) > 0
-	})
-	if len(open) > 0 && next > 0 {
-		suspects = append(suspects, &Damage{NumberedKey(CheckpointPrefix, next), env.ErrObjectMissing})
-	}
-	for _, s := range spans {
-		if low := s.Lowest(); low > s.From {
-			s.Pieces = append(s.Pieces, Piece{From: s.From, To: low})
-		}
-		if slices.Reverse(s.Pieces); slices.ContainsFunc(s.Pieces, Piece.IsHole) {
-			damage = suspects
-		}
-	}
-	return damage, err
-}
-
-// Prepend adds a piece below those that the span has, and a hole if they do not meet. The pieces are in
-// reverse until Locate returns.
-func (s *Span) Prepend(p Piece) {
-	low := s.Lowest()
-	if p.To > low || low <= s.From { // a writer that could not read a checkpoint has copied its records again
-		return
-	}
-	if p.To < low {
-		s.Pieces = append(s.Pieces, Piece{From: max(p.To, s.From), To: low})
-	}
-	if p.To > s.From {
-		s.Pieces = append(s.Pieces, p)
-	}
 }
 
 var errChecksum = errors.New("its checksum is wrong")
@@ -142,12 +48,56 @@ func (p Piece) Check(batches []byte) error {
 	return nil
 }
 
-// ReadPiece fills batches, which has the piece's size, and checks it.
-func (a *Archive) ReadPiece(p Piece, batches []byte, done func(error)) {
-	retryPlain(a, func(done func(error)) { a.Store.ReadAt(p.Key, batches, p.Position, done) }, func(err error) {
-		if err == nil {
-			err = p.Check(batches)
+// maxSkippedBytes is how much of other partitions a read downloads to save a request.
+const maxSkippedBytes = 1 << 20
+
+// Chunk holds pieces of one object that a single request reads, in their stored order.
+type Chunk []Piece
+
+// Takes reports whether a later piece can be appended.
+func (c Chunk) Takes(p Piece) bool {
+	return len(c) == 0 || p.Key == c[0].Key && p.Position-c[len(c)-1].EndPosition() <= maxSkippedBytes
+}
+
+// Bytes returns the size of the read.
+func (c Chunk) Bytes() int { return int(c[len(c)-1].EndPosition() - c[0].Position) }
+
+// Batches returns the bytes of piece i, given those of the read.
+func (c Chunk) Batches(body []byte, i int) []byte {
+	return body[c[i].Position-c[0].Position:][:c[i].Bytes:c[i].Bytes]
+}
+
+// ReadChunk fills body, which has the chunk's size. done gets the damage of each piece, or the
+// failure of the store.
+func (a *Archive) ReadChunk(c Chunk, body []byte, done func(damage []error, err error)) {
+	key := c[0].Key
+	finish := func(objectBytes int64, err error) {
+		if err != nil && !IsDamage(err) {
+			done(nil, fmt.Errorf("cannot read from the store: %w", err))
+			return
 		}
-		done(asDamage(p.Key, err))
+		damage := make([]error, len(c))
+		for i, p := range c {
+			switch {
+			case err != nil:
+				damage[i] = err
+			case p.EndPosition() > objectBytes:
+				damage[i] = &Damage{key, env.ErrObjectShort}
+			default:
+				damage[i] = p.Check(c.Batches(body, i))
+			}
+		}
+		done(damage, nil)
+	}
+	retryPlain(a, func(done func(error)) { a.Store.ReadAt(key, body, c[0].Position, done) }, func(err error) {
+		if !errors.Is(err, env.ErrObjectShort) {
+			finish(math.MaxInt64, asDamage(key, err))
+			return
+		}
+		a.Get(key, func(object []byte, err error) { // its first pieces may be intact
+			size := int64(len(object))
+			copy(body, object[min(c[0].Position, size):])
+			finish(size, err)
+		})
 	})
 }

@@ -40,6 +40,20 @@ type Topic struct {
 	// Missed names the last records that the cluster deleted before they were copied, which was noticed at MissedMs.
 	Missed   string `json:"missed,omitempty"`
 	MissedMs int64  `json:"missedMs,omitempty"`
+	// Truncations are the last times at which the cluster lost records that the backup had, the oldest first.
+	Truncations []Truncation `json:"truncations,omitempty"`
+}
+
+// Truncation describes the partitions of a topic whose logs one checkpoint found shorter or replaced.
+type Truncation struct {
+	NoticedMs int64 `json:"noticedMs"`
+	// BeforeMs is the time of the last checkpoint that has all of the topic with those records, or 0.
+	BeforeMs int64 `json:"beforeMs"`
+	// Partition is the first of Count partitions, and the end offsets are its own.
+	Partition int32 `json:"partition"`
+	Count     int   `json:"count"`
+	OldEnd    int64 `json:"oldEnd"`
+	NewEnd    int64 `json:"newEnd"`
 }
 
 // Setting returns the effective value of a setting, or "".
@@ -91,6 +105,8 @@ type Copy struct {
 	LastEpoch int32  `json:"lastEpoch,omitempty"` // of the last batch; -1 if it has none
 	// MaxTimestamp is that of its last batch. The next offsets count as hidden only if no record is later.
 	MaxTimestamp int64 `json:"maxTimestamp,omitempty"`
+	// LastRecord is a checksum of the record before End, or 0. It shows whether a log still continues the copy.
+	LastRecord uint32 `json:"lastRecord,omitempty"`
 	// Needs is the high watermark at the last fetch that showed compaction. The cleaner may have removed
 	// values in favor of any below it, so the copy is no state of the partition until End has reached it.
 	Needs int64 `json:"needs,omitempty"`

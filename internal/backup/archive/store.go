@@ -27,7 +27,10 @@ const (
 type Archive struct {
 	Task  *task.Task
 	Store env.ObjectStore
-	base  *Checkpoint // the last one that Load has needed
+	// OnLocate, if set, gets the progress of Locate in offsets.
+	OnLocate func(found, total int64)
+
+	base *Checkpoint // the last one that Load has needed
 	// refusesConditions is set once the store has refused a conditional write as unsupported.
 	refusesConditions atomic.Bool
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -24,7 +25,16 @@ type destination struct {
 	addresses []string
 	turn      int
 	client    *rpc.Client // nil until the next request
+
+	// The cluster as connect has found it.
 	clusterID string
+	hasTopic  map[string]bool
+	brokers   []protocol.MetadataResponseBroker // those that run
+}
+
+// at returns a client of one broker, which the caller disconnects.
+func (d *destination) at(host string, port int32) *destination {
+	return &destination{task: d.task, dialer: d.dialer, addresses: []string{config.HostPort{Host: host, Port: int(port)}.String()}}
 }
 
 func (d *destination) disconnect() {
@@ -63,8 +73,8 @@ func askMirror[Resp, Req any](d *destination, op protocol.MirrorOp, body Req) (R
 	return api.Result[Resp](resp, err)
 }
 
-// topics returns the names of the cluster's topics, from the first bootstrap server that responds.
-func (d *destination) topics() (names map[string]bool, err error) {
+// connect reads the cluster's metadata from the first bootstrap server that responds.
+func (d *destination) connect() (err error) {
 	req := protocol.NewMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = nil, false
 	for range d.addresses {
@@ -74,17 +84,20 @@ func (d *destination) topics() (names map[string]bool, err error) {
 		if !ok || m.ClusterId == nil {
 			continue
 		}
-		names, d.clusterID = map[string]bool{}, *m.ClusterId
+		d.clusterID = *m.ClusterId
+		d.brokers = m.Brokers
+		d.hasTopic = map[string]bool{}
 		for _, t := range m.Topics {
 			if t.Name != nil {
-				names[*t.Name] = true
+				d.hasTopic[*t.Name] = true
 			}
 		}
-		return names, nil
+		return nil
 	}
-	return nil, fmt.Errorf("cannot read the cluster's metadata; check --bootstrap-server and --command-config: %w", err)
+	return fmt.Errorf("cannot read the cluster's metadata; check --bootstrap-server and --command-config: %w", err)
 }
 
 func isDenial(err error) bool {
-	return errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.SecurityDisabled)
+	return errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed) ||
+		errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.SecurityDisabled)
 }

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -25,18 +26,25 @@ type parkedFetch struct {
 // It opens no fetch session.
 func (r *reader) fetch(req *protocol.FetchRequest, respond func(response)) {
 	f := &parkedFetch{req: req, respond: respond}
-	isUrgent := false
+	var isUrgent, isStarved bool
 	r.eachPartition(req, func(p *partition, offset int64) {
-		if isUrgent = isUrgent || p == nil || offset < p.Start || offset > p.end() || offset >= p.Current.End && offset < p.end(); p != nil {
-			r.seek(p, offset)
-			isUrgent = isUrgent || p.isReady()
+		if p == nil || offset < p.Start || offset > p.end() {
+			isUrgent = true
+			return
 		}
+		r.seek(p, offset)
+		isUrgent = isUrgent || p.isReady() || offset >= p.Current.End && offset < p.end()
+		isStarved = isStarved || len(p.queue) == 0 && offset < p.Current.End
 	})
-	if r.startReads(); isUrgent {
+	if isStarved {
+		r.makeRoom()
+	}
+	r.startReads()
+	if isUrgent {
 		r.respond(f)
 		return
 	}
-	r.eachPartition(req, func(p *partition, _ int64) { p.parked = f })
+	r.eachPartition(req, func(p *partition, _ int64) { p.parked = append(p.parked, f) })
 	wait := min(time.Duration(req.MaxWaitMs)*time.Millisecond, longestWait)
 	f.timer = r.archive.Task.Queue.After(wait, "fetch timeout", func() { r.respond(f) })
 }
@@ -61,7 +69,6 @@ func (r *reader) respond(f *parkedFetch) {
 	resp, size := &protocol.FetchResponse{}, 0
 	room := min(int(f.req.MaxBytes), maxResponseBytes)
 	out := response{body: resp}
-	var sent []*read
 	for i, t := range f.req.Topics {
 		topic := protocol.FetchResponseFetchableTopicResponse{Topic: t.Topic, TopicId: t.TopicId}
 		for _, asked := range t.Partitions {
@@ -77,25 +84,16 @@ func (r *reader) respond(f *parkedFetch) {
 			case offset >= p.Current.End:
 				records = [][]byte{p.markersFrom(offset, r.plan.TimeMs)}
 			case size == 0 || size < room:
-				taken := r.take(p, offset, room-size)
-				records, sent = p.recordsOf(taken, offset), append(sent, taken...)
+				taken := p.take(offset, room-size)
+				records = out.keep(p.recordsOf(taken, offset), taken)
 			}
 			if p != nil {
 				d.LogStartOffset, d.HighWatermark, d.LastStableOffset = p.Start, p.end(), p.end()
-				if p.parked == f {
-					p.parked = nil
-				}
+				p.parked = slices.DeleteFunc(p.parked, func(other *parkedFetch) bool { return other == f })
 			}
 			size, topic.Partitions, out.records = size+sizeOf(records), append(topic.Partitions, d), append(out.records, records)
 		}
 		resp.Responses = append(resp.Responses, topic)
-	}
-	for _, k := range sent {
-		if k.buffer != nil {
-			k.buffer.Retain()
-			out.buffers = append(out.buffers, k.buffer)
-		}
-		r.release(k)
 	}
 	f.respond(out)
 }

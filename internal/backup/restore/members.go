@@ -29,14 +29,12 @@ func (r *run) checkMembers() error {
 }
 
 func (r *run) activeGroups() (map[string]bool, error) {
-	cluster := source.New(source.Options{Env: r.task.Env, Queue: r.task.Queue, Dialer: r.Dialer, Name: "cluster", ClientID: clientID, Bootstrap: r.Bootstrap})
-	defer cluster.Close()
-	metadata, err := task.Await(r.task, func(done func(*source.Metadata, error)) { cluster.Metadata([]string{}, done) })
+	metadata, err := r.metadata([]string{})
 	if err != nil {
-		return nil, source.ForBackup(err)
+		return nil, err
 	}
-	groups, listErr := task.Await(r.task, func(done func([]source.Group, error)) { cluster.Groups(metadata, r.Groups, done) })
+	groups, listErr := task.Await(r.task, func(done func([]source.Group, error)) { r.cluster.Groups(metadata, r.Groups, done) })
 	groups = slices.DeleteFunc(groups, func(g source.Group) bool { return r.plan.Groups[g.ID] == nil || len(r.plan.Groups[g.ID].Offsets) == 0 })
-	active, err := task.Await(r.task, func(done func(map[string]bool, error)) { cluster.Active(metadata, groups, done) })
-	return active, source.ForBackup(cmp.Or(listErr, err))
+	active, err := task.Await(r.task, func(done func(map[string]bool, error)) { r.cluster.Active(metadata, groups, done) })
+	return active, cmp.Or(listErr, err)
 }

@@ -33,9 +33,12 @@ type Plan struct {
 	// Losses name the records that are missing or damaged in the store. The restore adds those that it finds.
 	Losses []string
 	// Warnings name what the cluster cannot have as the checkpoint has it.
-	Warnings  []string
+	Warnings []string
+	// Others describe the selected topics that only other checkpoints have.
+	Others    []string
 	IsResumed bool
 
+	index  *archive.Index
 	byName map[string]*Topic // by the names that they get
 	byID   map[uuid.UUID]*Topic
 	byKey  map[string]place // by archive.PartitionKey
@@ -56,7 +59,6 @@ type Topic struct {
 
 type partition struct {
 	*archive.Partition
-	name string // as stored
 	span *archive.Span
 	readAhead
 }
@@ -66,12 +68,12 @@ func (p *partition) end() int64 { return p.Current.End + int64(len(p.Current.Ope
 
 var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
-func (o *Options) plan(a *archive.Archive, c *archive.Checkpoint) (*Plan, error) {
+// plan decides what to restore of a checkpoint, without I/O.
+func (o *Options) plan(c *archive.Checkpoint) (*Plan, error) {
 	p := &Plan{Header: c.Header, Groups: map[string]*archive.Group{}, byName: map[string]*Topic{}, byID: map[uuid.UUID]*Topic{}, byKey: map[string]place{}}
-	var spans []*archive.Span
 	doubts := map[int64]bool{}
 	for _, name := range c.State.Topics.Keys() {
-		if !o.Topics.MatchString(name) {
+		if !o.selects(name) {
 			continue
 		}
 		t := &Topic{Topic: new(*c.State.Topics[name]), Name: cmp.Or(o.Rename[name], name), StoredName: name}
@@ -81,8 +83,9 @@ func (o *Options) plan(a *archive.Archive, c *archive.Checkpoint) (*Plan, error)
 		}
 		for i := range t.Partitions {
 			stored := c.State.Partition(t.Topic, i)
-			part := &partition{Partition: stored, name: fmt.Sprintf("%s-%d", name, i), span: stored.Span()}
-			t.partitions, spans = append(t.partitions, part), append(spans, part.span)
+			part := &partition{Partition: stored, span: c.State.Span(name, i)}
+			t.partitions = append(t.partitions, part)
+			t.Offsets += part.end() - part.Start
 			p.byKey[archive.PartitionKey(t.ID, i)] = place{t, i}
 			for _, id := range stored.Doubts {
 				doubts[id] = true
@@ -94,33 +97,28 @@ func (o *Options) plan(a *archive.Archive, c *archive.Checkpoint) (*Plan, error)
 		return nil, err
 	}
 	p.Doubts = slices.Sorted(maps.Keys(doubts))
-	damage, err := a.Locate(c.Number, spans)
-	if err != nil {
-		return nil, err
-	}
-	if p.measure(); len(p.Losses) > 0 && !o.AcceptDamage {
-		return nil, errLoss(p.Losses, damage)
-	}
 	o.planGroups(p, c)
+	if cause := c.Stale[archive.GroupSettings]; cause != "" && len(p.Groups) > 0 {
+		p.Warnings = append(p.Warnings, "the checkpoint has outdated or no settings of groups: "+cause)
+	}
 	return p, o.planAccess(p, c)
 }
 
 func (o *Options) checkTopics(p *Plan, c *archive.Checkpoint) error {
 	for _, old := range slices.Sorted(maps.Keys(o.Rename)) {
 		switch name := o.Rename[old]; {
-		case c.State.Topics[old] == nil || !o.Topics.MatchString(old):
-			return fmt.Errorf("--rename names topic %q, which is not among the restored ones%s", old, o.hintAtDeleted(c))
+		case c.State.Topics[old] == nil || !o.selects(old):
+			return absentError{fmt.Errorf("--rename names topic %q, which is not among the restored ones", old), func(name string) bool { return name == old }}
 		case !topicName.MatchString(name) || strings.HasPrefix(name, "__") || name == "." || name == "..":
 			return fmt.Errorf("--rename: %q is no valid name; use up to 249 letters, digits, '.', '_' and '-', and do not begin with two underscores", name)
 		}
 	}
 	if len(p.Topics) == 0 {
-		return fmt.Errorf("no topic matches --topics in the checkpoint of %s%s", archive.FormatTime(c.TimeMs), cmp.Or(o.hintAtDeleted(c), "; ottla backup list shows the topics"))
+		return absentError{fmt.Errorf("no topic matches --topics in the checkpoint of %s", archive.FormatTime(c.TimeMs)), o.selects}
 	}
 	for _, required := range o.Required {
-		if !slices.ContainsFunc(p.Topics, func(t *Topic) bool { return required.MatchString(t.StoredName) }) {
-			part := Options{Topics: required}
-			return fmt.Errorf("a part of --topics, %s, matches no topic in the checkpoint of %s%s", required, archive.FormatTime(c.TimeMs), part.hintAtDeleted(c))
+		if !slices.ContainsFunc(c.State.Topics.Keys(), required.MatchString) {
+			return absentError{fmt.Errorf("a part of --topics, %s, matches no topic in the checkpoint of %s", required, archive.FormatTime(c.TimeMs)), required.MatchString}
 		}
 	}
 	if len(p.Topics) > maxTopics {
@@ -129,35 +127,32 @@ func (o *Options) checkTopics(p *Plan, c *archive.Checkpoint) error {
 	return nil
 }
 
-// hintAtDeleted says how to get the selected topic that was deleted last, or returns "".
-func (o *Options) hintAtDeleted(c *archive.Checkpoint) string {
-	var last *archive.Deleted
-	for _, id := range c.State.Deleted.Keys() {
-		if d := c.State.Deleted[id]; o.Topics.MatchString(d.Name) && d.LastMs > 0 && (last == nil || d.LastMs > last.LastMs) {
-			last = d
-		}
-	}
-	if last == nil {
-		return ""
-	}
-	fate := "deleted"
-	if last.IsExcluded {
-		fate = "excluded from the backup"
-	}
-	return fmt.Sprintf("; topic %s was %s before it, and --at %s selects its last state", last.Name, fate, archive.FormatTime(last.LastMs))
+// absentError is about topics that the chosen checkpoint does not have, and another one may.
+type absentError struct {
+	error
+	isMeant func(topic string) bool
 }
 
-func (p *Plan) measure() {
+// locate finds the plan's records in the store.
+func (p *Plan) locate(a *archive.Archive, c *archive.Checkpoint) (err error) {
+	var spans []*archive.Span
 	for _, t := range p.Topics {
 		for _, part := range t.partitions {
-			t.Offsets += part.end() - part.Start
-			for _, piece := range part.span.Pieces {
-				if t.Bytes += int64(piece.Bytes); piece.IsHole() {
-					p.Losses = append(p.Losses, fmt.Sprintf("%s, %s: the checkpoint that lists them is missing or damaged", part.name, piece.Offsets()))
-				}
+			spans = append(spans, part.span)
+		}
+	}
+	if p.index, err = a.Locate(c, spans); err != nil {
+		return err
+	}
+	for _, t := range p.Topics {
+		for _, part := range t.partitions {
+			t.Bytes += part.span.Bytes
+			for _, hole := range part.span.Holes {
+				p.Losses = append(p.Losses, fmt.Sprintf("%s, %s: the checkpoint that lists them is missing or damaged", part.span.Name, hole.Offsets()))
 			}
 		}
 	}
+	return nil
 }
 
 func errLoss(losses []string, causes []error) error {
@@ -194,7 +189,7 @@ func (o *Options) planAccess(p *Plan, c *archive.Checkpoint) error {
 	for _, key := range c.State.ACLs.Keys() {
 		b := *c.State.ACLs[key]
 		namesTopic := b.ResourceType == acl.ResourceTopic && b.PatternType == acl.Literal &&
-			c.State.Topics[b.ResourceName] != nil && o.Topics.MatchString(b.ResourceName)
+			c.State.Topics[b.ResourceName] != nil && o.selects(b.ResourceName)
 		if namesTopic {
 			b.ResourceName = cmp.Or(o.Rename[b.ResourceName], b.ResourceName)
 		}
@@ -213,7 +208,11 @@ func (o *Options) planAccess(p *Plan, c *archive.Checkpoint) error {
 // mirrorPrefix begins the name of the mirror that serves these options, so that a second run finds it. The
 // checkpoint's number follows.
 func (o *Options) mirrorPrefix() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.AtText, o.Topics, o.Rename))
+	text := fmt.Appendf(nil, "%q %q %q", o.AtText, o.Topics, o.Rename)
+	if o.Exclude != nil {
+		text = fmt.Appendf(text, " %q", o.Exclude)
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("restore-%x-", sum[:4])
 }
 

@@ -7,14 +7,14 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// recordsOf returns the batches of consecutive reads from an offset on, as the restored log has them.
-func (p *partition) recordsOf(reads []*read, offset int64) (parts [][]byte) {
-	for _, k := range reads {
-		if k.buffer == nil {
+// recordsOf returns the batches of consecutive pieces from an offset on, as the restored log has them.
+func (p *partition) recordsOf(pieces []queued, offset int64) (parts [][]byte) {
+	for _, q := range pieces {
+		k, batches := q.piece(), q.batches()
+		if batches == nil {
 			parts = append(parts, appendFillers(nil, max(k.From, offset), k.To))
 			continue
 		}
-		batches := k.buffer.B
 		for b, rest, err := record.NextStored(batches); err == nil && b.NextOffset() <= offset; b, rest, err = record.NextStored(rest) {
 			batches = rest
 		}

@@ -19,6 +19,29 @@ func (r response) release() {
 	}
 }
 
+// smallPartBytes is the size below which a copy is cheaper than a write of its own.
+const smallPartBytes = 16 << 10
+
+// keep makes the records of some pieces last until the response has been sent.
+func (r *response) keep(records [][]byte, pieces []queued) [][]byte {
+	if size := sizeOf(records); len(records) > 1 && size < len(records)*smallPartBytes {
+		joined := env.NewBuffer(size)
+		joined.B = joined.B[:0]
+		for _, part := range records {
+			joined.B = append(joined.B, part...)
+		}
+		r.buffers = append(r.buffers, joined)
+		return [][]byte{joined.B}
+	}
+	for _, q := range pieces {
+		if q.buffer != nil {
+			q.buffer.Retain()
+			r.buffers = append(r.buffers, q.buffer)
+		}
+	}
+	return records
+}
+
 func sizeOf(parts [][]byte) (size int) {
 	for _, part := range parts {
 		size += len(part)

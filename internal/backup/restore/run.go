@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/binary"
@@ -18,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -43,9 +45,10 @@ type Options struct {
 	Bootstrap []string
 
 	// AtMs is 0 for the newest checkpoint. AtText is what the operator wrote, by which a second run finds the first.
-	AtMs   int64
-	AtText string
-	Topics *regexp.Regexp
+	AtMs    int64
+	AtText  string
+	Topics  *regexp.Regexp
+	Exclude *regexp.Regexp // may be nil
 	// Required are the alternatives of Topics, each of which must match some topic.
 	Required []*regexp.Regexp
 	Groups   *regexp.Regexp
@@ -57,7 +60,9 @@ type Options struct {
 	IsWholeCluster          bool
 	ACLs, Quotas            bool
 	AcceptLag, AcceptDamage bool
-	DryRun                  bool
+	// AcceptSpace skips the check of free space. AcceptOffsets leaves a group that has started early as it is.
+	AcceptSpace, AcceptOffsets bool
+	DryRun                     bool
 
 	Listen    string
 	Advertise config.HostPort // port 0 stands for the one that is bound
@@ -67,9 +72,14 @@ type Options struct {
 	Patience time.Duration
 
 	// The callbacks run on the task's queue.
+	OnPlanning func(offsets, total int64) // may be nil
 	OnPlan     func(*Plan)
 	OnProgress func(offsets, total int64, waiting []string)
 	OnNote     func(string)
+}
+
+func (o *Options) selects(topic string) bool {
+	return archive.Selection{Topics: o.Topics, Exclude: o.Exclude}.Has(topic)
 }
 
 // TLS is the identity of the restore's port.
@@ -83,6 +93,8 @@ type run struct {
 	task        *task.Task
 	archive     *archive.Archive
 	destination *destination
+	cluster     *source.Cluster // the destination too, for requests to leaders and coordinators
+	history     history
 	plan        *Plan
 	server      *server
 	mirror      string
@@ -92,11 +104,8 @@ type run struct {
 // Run restores a checkpoint, or continues the restore that has the same time, topics and names. Without an
 // error, the topics are writable and have all of the plan, apart from its Losses.
 func Run(t *task.Task, o Options) (*Plan, error) {
-	r := &run{
-		Options: &o, task: t, archive: &archive.Archive{Task: t, Store: o.Store}, warned: map[string]bool{},
-		destination: &destination{task: t, dialer: o.Dialer, addresses: o.Bootstrap},
-	}
-	defer r.destination.disconnect()
+	r := newRun(t, &o)
+	defer r.close()
 	err := r.prepare()
 	if err != nil {
 		return nil, err
@@ -108,7 +117,8 @@ func Run(t *task.Task, o Options) (*Plan, error) {
 	if err := r.define(true /* dryRun */); err != nil {
 		return nil, err
 	}
-	if o.OnPlan(r.plan); o.DryRun {
+	o.OnPlan(r.plan)
+	if o.DryRun {
 		return r.plan, nil
 	}
 	if err := r.hold(); err != nil {
@@ -139,13 +149,43 @@ func Run(t *task.Task, o Options) (*Plan, error) {
 	return r.plan, nil
 }
 
-// prepare makes the plan, and changes nothing.
-func (r *run) prepare() error {
-	if _, err := r.archive.Range(); err != nil {
+func newRun(t *task.Task, o *Options) *run {
+	return &run{
+		Options: o, task: t, archive: &archive.Archive{Task: t, Store: o.Store, OnLocate: o.OnPlanning}, warned: map[string]bool{},
+		destination: &destination{task: t, dialer: o.Dialer, addresses: o.Bootstrap},
+		cluster: source.New(source.Options{
+			Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: clientID, Bootstrap: o.Bootstrap, IsBackup: true,
+		}),
+	}
+}
+
+func (r *run) close() {
+	r.destination.disconnect()
+	r.cluster.Close()
+}
+
+// open makes the first requests to the store and to the cluster.
+func (r *run) open() error {
+	numbers, err := r.archive.Range()
+	if err != nil {
 		return err
 	}
-	existing, err := r.destination.topics()
-	if err != nil {
+	r.history = readHistory(r.archive, numbers)
+	return r.destination.connect()
+}
+
+// planFor sets the plan. If the checkpoint lacks a topic, the error says which one has it.
+func (r *run) planFor(c *archive.Checkpoint) (err error) {
+	r.plan, err = r.Options.plan(c)
+	if absent, ok := errors.AsType[absentError](err); ok {
+		return r.history.withChoices(err, r.history.restorable(absent.isMeant))
+	}
+	return err
+}
+
+// prepare makes the plan, and changes nothing. The quick checks come before the walk through the checkpoints.
+func (r *run) prepare() error {
+	if err := r.open(); err != nil {
 		return err
 	}
 	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{})
@@ -159,23 +199,24 @@ func (r *run) prepare() error {
 			err = r.checkGroups(r.archive, c)
 		}
 	}
+	if err == nil {
+		err = r.planFor(c)
+	}
 	if err != nil {
 		return err
 	}
-	if r.plan, err = r.Options.plan(r.archive, c); err != nil {
-		if expired := r.checkHorizon(c.Number); expired != nil && !isResumed {
-			return expired
+	r.plan.IsResumed = isResumed
+	r.mirror = r.mirrorPrefix() + strconv.FormatInt(c.Number, 10)
+	if err := cmp.Or(r.checkEarlierDamage(mirrors), r.checkNames(mirrors)); err != nil {
+		return err
+	}
+	for _, check := range []func() error{r.checkMembers, r.checkRights, func() error { return r.checkRecords(c) }} {
+		if err := check(); err != nil {
+			return err
 		}
-		return err
 	}
-	r.plan.IsResumed, r.mirror = isResumed, r.mirrorPrefix()+strconv.FormatInt(c.Number, 10)
-	if err := r.checkEarlierDamage(mirrors); err != nil {
-		return err
-	}
-	if err := r.checkNames(existing, mirrors); err != nil {
-		return err
-	}
-	return r.checkMembers()
+	r.history.annotate(r.plan, r.selects)
+	return nil
 }
 
 // checkEarlierDamage keeps a run from passing for complete after an earlier one has skipped lost records.
@@ -211,7 +252,7 @@ func (r *run) unfinished(mirrors []api.Mirror) (*archive.Checkpoint, error) {
 	return nil, nil
 }
 
-func (r *run) checkNames(existing map[string]bool, mirrors []api.Mirror) error {
+func (r *run) checkNames(mirrors []api.Mirror) error {
 	owners := map[string]string{}
 	for _, m := range mirrors {
 		for _, t := range m.Topics {
@@ -220,13 +261,17 @@ func (r *run) checkNames(existing map[string]bool, mirrors []api.Mirror) error {
 	}
 	for _, t := range r.plan.Topics {
 		switch owner := owners[t.Name]; {
-		case !existing[t.Name] || owner == r.mirror:
+		case !r.destination.hasTopic[t.Name] || owner == r.mirror:
 		case strings.HasPrefix(owner, "restore-"):
-			return fmt.Errorf("topic %s belongs to the unfinished restore %s; repeat its --at, --topics and --rename to continue it, "+
+			return fmt.Errorf("topic %s belongs to the unfinished restore %s; repeat its --at, --topics, --exclude and --rename to continue it, "+
 				"or delete its topics and run ottla mirror delete --mirror %s", t.Name, owner, owner)
 		default:
-			return fmt.Errorf("topic %s exists in the cluster, and a restore overwrites nothing; use --rename %s=%s-restored, or leave it out of --topics. "+
+			err := fmt.Errorf("topic %s exists in the cluster, and a restore overwrites nothing; use --rename %s=%s-restored, or leave it out with --exclude. "+
 				"If a client has created it automatically, stop that client and delete the topic", t.Name, t.StoredName, t.StoredName)
+			if namesakes := r.history.restorable(func(name string) bool { return name == t.StoredName }); len(namesakes) > 1 {
+				return r.history.withChoices(err, namesakes)
+			}
+			return err
 		}
 	}
 	return nil
@@ -284,7 +329,7 @@ func (r *run) define(dryRun bool) error {
 	}
 	op, spec := protocol.MirrorAlter, api.Spec{
 		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, Groups: new(allGroups),
-		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun,
+		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun, SkipsFenced: true,
 	}
 	if r.AcceptDamage {
 		spec.Groups = new(allGroupsAfterDamage)
@@ -293,128 +338,16 @@ func (r *run) define(dryRun bool) error {
 		op, spec.Topics = protocol.MirrorCreate, new(".*")
 	}
 	planned, err := askMirror[api.Plan](r.destination, op, spec)
-	if dryRun {
-		r.plan.warnOfFewerReplicas(planned.Topics)
+	if dryRun && err == nil {
+		r.plan.warnOfFewerReplicas(planned.Topics, len(r.destination.brokers))
+		return r.checkSpace(planned.Topics)
 	}
-	if err != nil && strings.Contains(err.Error(), r.server.address.String()) {
+	if errors.Is(err, kerr.BrokerNotAvailable) {
 		return fmt.Errorf("the brokers cannot reach this process at %s; check --listen and --advertise: %w", r.server.address, err)
 	} else if err != nil {
 		return fmt.Errorf("the cluster refuses the mirror that would copy the checkpoint: %w", err)
 	}
 	return nil
-}
-
-// copy waits until the mirror has every record, and promotes it.
-func (r *run) copy() error {
-	var total, most int64
-	for _, t := range r.plan.Topics {
-		total += t.Offsets
-	}
-	began := r.task.Env.Monotonic()
-	progressed := began
-	for pause := firstPause; ; pause = min(pause+firstPause, longestPause) {
-		s, err := r.status()
-		if r.server.reader.failure != nil {
-			return r.server.reader.failure
-		}
-		if err == nil && s.isCopied {
-			var isDone bool
-			if isDone, s.waiting, err = r.promote(s); isDone {
-				return nil
-			}
-		}
-		if errors.Is(err, errFailedOver) {
-			return err
-		} else if err != nil {
-			s.waiting = []string{err.Error()}
-		}
-		for i, cause := range s.waiting {
-			s.waiting[i] = restoreTerms.Replace(cause)
-		}
-		if now := r.task.Env.Monotonic(); s.offsets > most {
-			most, progressed = s.offsets, now
-			if remaining := float64(now-began) * float64(total-most) / float64(most); remaining < float64(pause) {
-				pause = max(time.Duration(remaining), firstPause)
-			}
-		} else if now-progressed > r.Patience {
-			return fmt.Errorf("no progress for %v; the restore waits for:\n  %s", r.Patience, strings.Join(s.waiting[:min(len(s.waiting), 20)], "\n  "))
-		}
-		r.OnProgress(most, total, s.waiting)
-		r.task.Sleep(pause)
-	}
-}
-
-type status struct {
-	offsets            int64 // committed in the destination
-	isCopied           bool
-	hasOpenTransaction bool
-	isPromoted         map[string]bool // by topic
-	waiting            []string
-}
-
-func (r *run) status() (s status, _ error) {
-	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{Mirror: r.mirror})
-	if err != nil || len(mirrors) == 0 {
-		return s, errors.Join(err, errors.New("the cluster does not describe the mirror"))
-	}
-	described := map[string]api.Topic{}
-	for _, t := range mirrors[0].Topics {
-		described[t.Name] = t
-	}
-	s.waiting, s.isCopied, s.isPromoted = slices.Clone(mirrors[0].Problems), true, map[string]bool{}
-	for _, t := range r.plan.Topics {
-		at := described[t.Name]
-		if at.IsPromoted {
-			if err := t.checkPromoted(at); err != nil {
-				return s, err
-			}
-			s.offsets, s.isPromoted[t.Name] = s.offsets+t.Offsets, true
-			continue
-		}
-		if len(at.Partitions) != len(t.partitions) {
-			s.waiting, s.isCopied = append(s.waiting, "the creation of topic "+t.Name), false
-			continue
-		}
-		for i, p := range at.Partitions {
-			stored := t.partitions[i]
-			s.offsets, s.hasOpenTransaction = s.offsets+max(p.HighWatermark-stored.Start, 0), s.hasOpenTransaction || len(p.Open) > 0
-			if p.HighWatermark < stored.end() || p.Start < stored.Start {
-				s.isCopied = false
-				s.waiting = append(s.waiting, strings.TrimSuffix(fmt.Sprintf("%s, which is %s at offset %d of %d: %s", p.Name(), p.State, p.HighWatermark, stored.end(), p.Cause), ": "))
-			}
-		}
-	}
-	return s, nil
-}
-
-// checkPromoted fails if a writable topic's copied records end before the checkpoint's.
-func (t *Topic) checkPromoted(at api.Topic) error {
-	for i, p := range at.Partitions[:min(len(at.Partitions), len(t.partitions))] {
-		copied := p.End
-		if p.Origin != nil && p.Origin.End >= 0 { // producers may have written since
-			copied = p.Origin.End
-		}
-		if end := t.partitions[i].end(); copied >= 0 && copied < end {
-			return fmt.Errorf("%w: %s lacks offsets %d to %d", errFailedOver, p.Name(), copied, end-1)
-		}
-	}
-	return nil
-}
-
-// promote makes one attempt. A transaction can only be open if its marker was in a lost object; a failover
-// then aborts it, after the attempt has copied the group offsets.
-func (r *run) promote(s status) (isDone bool, waiting []string, _ error) {
-	p, err := askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror})
-	for _, f := range p.Findings { // a promotion only warns of what a failover has left behind
-		if s.isPromoted[f.Topic] && (f.Kind == api.KindRecords || f.Kind == api.KindOffsets) {
-			return false, nil, fmt.Errorf("%w: %s", errFailedOver, restoreTerms.Replace(f.Text))
-		}
-	}
-	if r.passOn(p); err == nil && !p.Done && s.hasOpenTransaction && r.AcceptDamage {
-		r.OnNote("A transaction has lost its marker, and is aborted.")
-		p, err = askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror, Force: true})
-	}
-	return err == nil && p.Done, p.Waiting, err
 }
 
 func (r *run) deleteMirror() error {

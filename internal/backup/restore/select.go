@@ -14,6 +14,12 @@ const leastSlack = time.Minute
 // SlackMs returns how much older than a checkpoint another may be that stands in for it.
 func SlackMs(c *archive.Checkpoint) int64 { return max(leastSlack.Milliseconds(), 2*c.IntervalMs) }
 
+// standsFor reports whether the last checkpoint up to a time is the state at that time. The future has
+// no state, but a checkpoint's own time is valid even if its writer's clock was ahead.
+func standsFor(c *archive.Checkpoint, atMs, nowMs int64) bool {
+	return atMs-c.TimeMs <= SlackMs(c) && atMs <= max(nowMs, c.TimeMs)
+}
+
 // Select returns the last checkpoint up to a time, or the newest if atMs is 0. It fails if the backup was
 // not running at about that time.
 func Select(a *archive.Archive, atMs int64) (*archive.Checkpoint, error) {
@@ -43,7 +49,7 @@ func Select(a *archive.Archive, atMs int64) (*archive.Checkpoint, error) {
 			return nil, fmt.Errorf("no checkpoint up to %s can be read; run ottla backup verify", archive.FormatTime(atMs))
 		}
 		return nil, fmt.Errorf("%s is before the backup, which begins at %s", archive.FormatTime(atMs), archive.FormatTime(oldest.TimeMs))
-	case atMs-c.TimeMs > SlackMs(c) || atMs > a.Task.NowMs():
+	case !standsFor(c, atMs, a.Task.NowMs()):
 		return nil, fmt.Errorf("the backup has no checkpoint near %s; --at %s selects the last one before it", archive.FormatTime(atMs), archive.FormatTime(c.TimeMs))
 	}
 	return c, nil
@@ -52,7 +58,7 @@ func Select(a *archive.Archive, atMs int64) (*archive.Checkpoint, error) {
 // lacking returns the first selected topic of which a checkpoint lacks a part, and the number of such topics.
 func (o *Options) lacking(c *archive.Checkpoint) (first string, count int) {
 	for name, t := range c.State.Topics {
-		if t.Lacks != "" && o.Topics.MatchString(name) {
+		if t.Lacks != "" && o.selects(name) {
 			if count++; first == "" || name < first {
 				first = name
 			}
@@ -64,7 +70,7 @@ func (o *Options) lacking(c *archive.Checkpoint) (first string, count int) {
 // hasTopicsOf reports whether a checkpoint has every selected topic of a later one.
 func (o *Options) hasTopicsOf(c, later *archive.Checkpoint) bool {
 	for name, t := range later.State.Topics {
-		if own := c.State.Topics[name]; o.Topics.MatchString(name) && (own == nil || own.ID != t.ID) {
+		if own := c.State.Topics[name]; o.selects(name) && (own == nil || own.ID != t.ID) {
 			return false
 		}
 	}
@@ -120,8 +126,8 @@ func (o *Options) choose(a *archive.Archive) (*archive.Checkpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, remedy := last.State.Topics[name], "leave it out of --topics"
-	if t.WholeMs > 0 {
+	t, remedy := last.State.Topics[name], "leave it out with --exclude"
+	if oldest, _ := a.Oldest(numbers); oldest != nil && t.WholeMs >= oldest.TimeMs {
 		remedy = "use --at " + archive.FormatTime(t.WholeMs) + ", when it was last whole"
 	}
 	return nil, fmt.Errorf("the checkpoint of %s lacks a part of %d topics, such as %s (%s); %s, or restore what there is with --accept lag",

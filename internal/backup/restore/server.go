@@ -51,7 +51,7 @@ type server struct {
 func listen(a *archive.Archive, p *Plan, o *Options) (_ *server, err error) {
 	var secret [24]byte
 	a.Task.Env.Rand().Read(secret[:])
-	s := &server{Plan: p, task: a.Task, password: fmt.Sprintf("%x", secret), reader: &reader{archive: a, plan: p, acceptsDamage: o.AcceptDamage}}
+	s := &server{Plan: p, task: a.Task, password: fmt.Sprintf("%x", secret), reader: newReader(a, p, o.AcceptDamage)}
 	var certificate *tls.Config
 	if o.TLS != nil {
 		certificate = o.TLS.Server
@@ -106,10 +106,7 @@ func (c *connection) Message(conn env.Conn, b *env.Buffer) {
 				conn.Close()
 				return
 			}
-			conn.Send(env.Outgoing{Parts: parts, Done: func() {
-				r.release()
-				c.task.Post(c.reader.startReads) // the next download then overlaps the broker's append, not this transfer
-			}})
+			conn.Send(env.Outgoing{Parts: parts, Done: r.release})
 			conn.Resume()
 		})
 	})

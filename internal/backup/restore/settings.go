@@ -25,29 +25,43 @@ func errorOf(code int16, message *string) error {
 
 // restoreDeleteRetention gives the promoted topics the value that was withheld from the mirror.
 func (r *run) restoreDeleteRetention() error {
-	for topics := range slices.Chunk(r.plan.Topics, perRequest) {
-		req := &protocol.IncrementalAlterConfigsRequest{}
+	if err := r.persist(func() error { return r.alterTopics(r.plan.Topics, false /* validateOnly */, deleteRetention) }); err != nil {
+		return fmt.Errorf("cannot set %s of the restored topics, which needs AlterConfigs on them: %w", deleteRetention, err)
+	}
+	return nil
+}
+
+// alterTopics gives topics the checkpoint's values of some settings. A validation passes for a topic that
+// does not exist yet, because brokers check the user's rights first.
+func (r *run) alterTopics(all []*Topic, validateOnly bool, keys ...string) error {
+	for topics := range slices.Chunk(all, perRequest) {
+		req := &protocol.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly}
 		for _, t := range topics {
-			if value := t.Setting(deleteRetention); value != "" {
-				req.Resources = append(req.Resources, protocol.IncrementalAlterConfigsRequestAlterConfigsResource{
-					ResourceType: topicResource, ResourceName: t.Name,
-					Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: deleteRetention, Value: &value}},
-				})
+			resource := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: topicResource, ResourceName: t.Name}
+			for _, key := range keys {
+				if value := t.Setting(key); value != "" {
+					resource.Configs = append(resource.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: key, Value: &value})
+				}
+			}
+			if len(resource.Configs) > 0 {
+				req.Resources = append(req.Resources, resource)
 			}
 		}
-		err := r.persist(func() error {
-			resp, err := ask[*protocol.IncrementalAlterConfigsResponse](r.destination, req, 1)
-			for i := 0; err == nil && i < len(resp.Responses); i++ {
-				err = errorOf(resp.Responses[i].ErrorCode, resp.Responses[i].ErrorMessage)
-			}
-			return err
-		})
+		resp, err := ask[*protocol.IncrementalAlterConfigsResponse](r.destination, req, 1)
 		if err != nil {
-			return fmt.Errorf("cannot set %s of the restored topics, which needs AlterConfigs on them: %w", deleteRetention, err)
+			return err
+		}
+		for _, result := range resp.Responses {
+			isAwaited := validateOnly && result.ErrorCode == kerr.UnknownTopicOrPartition.Code
+			if err := errorOf(result.ErrorCode, result.ErrorMessage); err != nil && !isAwaited {
+				return fmt.Errorf("topic %s: %w", result.ResourceName, err)
+			}
 		}
 	}
 	return nil
 }
+
+var errNoAuthorizer = errors.New("the cluster has no authorizer, so it cannot take ACLs; set authorizer.class.name, or leave --acls out")
 
 func (r *run) restoreACLs() error {
 	for bindings := range slices.Chunk(r.plan.ACLs, perRequest) {
@@ -63,7 +77,7 @@ func (r *run) restoreACLs() error {
 			err = errorOf(resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
 		}
 		if errors.Is(err, kerr.SecurityDisabled) {
-			return errors.New("the cluster has no authorizer, so it cannot take ACLs; set authorizer.class.name, or leave --acls out")
+			return errNoAuthorizer
 		} else if err != nil {
 			return fmt.Errorf("cannot create the ACLs: %w", err)
 		}
@@ -85,7 +99,9 @@ func QuotaEntity(names map[string]*string) string {
 }
 
 // restoreQuotas sets the quotas that the cluster does not have, and names those that it has with another value.
-func (r *run) restoreQuotas() error {
+func (r *run) restoreQuotas() error { return r.alterQuotas(false /* validateOnly */) }
+
+func (r *run) alterQuotas(validateOnly bool) error {
 	if len(r.plan.Quotas) == 0 {
 		return nil
 	}
@@ -94,7 +110,7 @@ func (r *run) restoreQuotas() error {
 		return fmt.Errorf("cannot read the cluster's quotas: %w", err)
 	}
 	for quotas := range slices.Chunk(r.plan.Quotas, perRequest) {
-		req := &protocol.AlterClientQuotasRequest{}
+		req := &protocol.AlterClientQuotasRequest{ValidateOnly: validateOnly}
 		for _, q := range quotas {
 			if entry := r.missingQuotas(q, existing[QuotaEntity(q.Entity)]); len(entry.Ops) > 0 {
 				req.Entries = append(req.Entries, entry)
@@ -119,7 +135,7 @@ func (r *run) missingQuotas(q *archive.Quota, existing map[string]float64) (entr
 		if value, exists := existing[key]; !exists {
 			entry.Ops = append(entry.Ops, protocol.AlterClientQuotasRequestOpData{Key: key, Value: q.Values[key]})
 		} else if value != q.Values[key] {
-			r.OnNote(fmt.Sprintf("The quota %s of %s stays at %.10g; the checkpoint has %.10g.", key, QuotaEntity(q.Entity), value, q.Values[key]))
+			r.noteOnce(fmt.Sprintf("The quota %s of %s stays at %.10g; the checkpoint has %.10g.", key, QuotaEntity(q.Entity), value, q.Values[key]))
 		}
 	}
 	return entry

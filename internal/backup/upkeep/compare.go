@@ -2,10 +2,10 @@ package upkeep
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	fetchBytes = 4 << 20
+	// The partitions are compared side by side, and share bufferBytes for what they have fetched.
+	bufferBytes, minFetchBytes, maxFetchBytes = 64 << 20, 16 << 10, 4 << 20
 	// maxEmptyFetches bounds the wait for records that a broker reads from its remote tier.
 	maxEmptyFetches = 60
 )
@@ -33,20 +34,44 @@ type Comparison struct {
 	Problems []string
 	// Notes name what the cluster has and the checkpoint does not claim to have.
 	Notes []string
+	// Uncovered counts the cluster's topics that the checkpoint lacks, and Lag the newer offsets of the others.
+	Uncovered int
+	Lag       int64
 }
 
 type comparison struct {
 	Comparison
 	*archive.Archive
-	cluster  *source.Cluster
-	metadata *source.Metadata
-	clients  map[string]*rpc.Client
+	cluster    *source.Cluster
+	metadata   *source.Metadata
+	clients    map[string]*rpc.Client
+	partitions map[uint64]*compared // by copy
+}
+
+// compared is a partition in a comparison.
+type compared struct {
+	source.Tail // Offset is the first that both sides have
+	isCompacted bool
+	fetched     []byte // the cluster's next batches
+	difference  string
+}
+
+// dropFetchedBelow returns the first whole batch that reaches an offset, or nil.
+func (p *compared) dropFetchedBelow(offset int64) record.Batch {
+	for b, rest, err := record.NextStored(p.fetched); err == nil; b, rest, err = record.NextStored(rest) {
+		if b.NextOffset() > offset {
+			return b
+		}
+		p.fetched = rest
+	}
+	p.fetched = nil
+	return nil
 }
 
 // Compare checks that a checkpoint has every record that a cluster's topics of the same names have at its
 // offsets. The cluster may lack those that retention or compaction has removed since.
-func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics *regexp.Regexp, cluster *source.Cluster) (_ Comparison, err error) {
-	c := &comparison{Archive: a, cluster: cluster, clients: map[string]*rpc.Client{}}
+func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics archive.Selection, cluster *source.Cluster) (_ Comparison, err error) {
+	c := &comparison{Archive: a, cluster: cluster, clients: map[string]*rpc.Client{}, partitions: map[uint64]*compared{}}
 	defer func() {
 		for _, client := range c.clients {
 			client.Close()
@@ -56,48 +81,112 @@ func Compare(a *archive.Archive, checkpoint *archive.Checkpoint, topics *regexp.
 		return c.Comparison, fmt.Errorf("cannot read the cluster's metadata; check --bootstrap-server and --command-config: %w", err)
 	}
 	var names []source.Partition
-	var spans []*archive.Span
 	c.noteUncovered(checkpoint, topics)
 	for _, name := range checkpoint.State.Topics.Keys() {
 		t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]
 		switch {
-		case !topics.MatchString(name):
+		case !topics.Has(name):
 		case at == nil:
-			c.Problems = append(c.Problems, fmt.Sprintf("The cluster has no topic %s, or the user may not describe it; restore it, or leave it out of --topics.", name))
+			c.Problems = append(c.Problems, fmt.Sprintf("The cluster has no topic %s, or the user may not describe it; restore it, or leave it out with --exclude.", name))
 		case len(at.Leaders) < int(t.Partitions):
 			c.Problems = append(c.Problems, fmt.Sprintf("Topic %s has %d partitions in the checkpoint, and %d in the cluster.", name, t.Partitions, len(at.Leaders)))
 		default:
 			for i := range t.Partitions {
-				names, spans = append(names, source.Partition{Topic: name, Index: i}), append(spans, checkpoint.State.Partition(t, i).Span())
+				names = append(names, source.Partition{Topic: name, Index: i})
 			}
 		}
 	}
-	starts, err := task.Await(a.Task, func(done func(map[source.Partition]int64, error)) {
-		cluster.Offsets(c.metadata, names, source.Earliest, done)
-	})
-	if err == nil {
-		_, err = a.Locate(checkpoint.Number, spans)
-	}
-	for i := 0; err == nil && i < len(names); i++ {
-		c.Partitions++
-		var difference string
-		t := checkpoint.State.Topics[names[i].Topic]
-		from := source.Tail{
-			Partition: names[i], LeaderEpoch: c.metadata.Leader(names[i]).Epoch, Offset: max(starts[names[i]], spans[i].From),
-			LastTimestamp: checkpoint.State.Partition(t, names[i].Index).Current.MaxTimestamp,
-		}
-		if difference, err = c.comparePartition(from, spans[i], t.IsCompacted()); difference != "" {
-			c.Problems = append(c.Problems, fmt.Sprintf("%s: %s.", names[i], difference))
-		}
-	}
+	err = c.comparePartitions(checkpoint, names)
 	return c.Comparison, err
 }
 
-func (c *comparison) noteUncovered(checkpoint *archive.Checkpoint, topics *regexp.Regexp) {
+func (c *comparison) offsets(names []source.Partition, timestamp int64) (map[source.Partition]int64, error) {
+	return task.Await(c.Task, func(done func(map[source.Partition]int64, error)) {
+		c.cluster.Offsets(c.metadata, names, timestamp, done)
+	})
+}
+
+// comparePartitions reads the store in its own order, as a restore does.
+func (c *comparison) comparePartitions(checkpoint *archive.Checkpoint, names []source.Partition) error {
+	starts, err := c.offsets(names, source.Earliest)
+	ends, endErr := c.offsets(names, source.Latest)
+	if err = cmp.Or(err, endErr); err != nil {
+		return err
+	}
+	var spans []*archive.Span
+	for _, name := range names {
+		t, span := checkpoint.State.Topics[name.Topic], checkpoint.State.Span(name.Topic, name.Index)
+		span.From = max(span.From, starts[name])
+		spans = append(spans, span)
+		c.Lag += max(ends[name]-span.To, 0)
+		c.partitions[span.Copy] = &compared{isCompacted: t.IsCompacted(), Tail: source.Tail{
+			Partition: name, LeaderEpoch: c.metadata.Leader(name).Epoch, Offset: span.From,
+			LastTimestamp: checkpoint.State.Partition(t, name.Index).Current.MaxTimestamp,
+		}}
+	}
+	c.Partitions = len(names)
+	index, err := c.Locate(checkpoint, spans)
+	if err != nil {
+		return err
+	}
+	var chunks []archive.Chunk
+	task.Each(c.Task, len(index.Numbers), archive.Width, func(i int, done func(*archive.Checkpoint, error)) {
+		c.ReadExtents(index.Numbers[i], done)
+	}, func(i int, stored *archive.Checkpoint, readErr error) bool {
+		if readErr != nil {
+			err = readErr
+			return false
+		}
+		for _, piece := range index.Pieces(stored) {
+			if len(chunks) == 0 || !chunks[len(chunks)-1].Takes(piece) {
+				chunks = append(chunks, nil)
+			}
+			chunks[len(chunks)-1] = append(chunks[len(chunks)-1], piece)
+		}
+		if len(chunks) >= 10*objectsAtOnce || i == len(index.Numbers)-1 {
+			err = c.compareChunks(chunks)
+			chunks = nil
+		}
+		return err == nil
+	})
+	for _, span := range spans {
+		if difference := c.partitions[span.Copy].difference; difference != "" {
+			c.Problems = append(c.Problems, fmt.Sprintf("%s: %s.", span.Name, difference))
+		} else if len(span.Holes) > 0 {
+			c.Problems = append(c.Problems, fmt.Sprintf("%s: no checkpoint lists %s.", span.Name, span.Holes[0].Offsets()))
+		}
+	}
+	return err
+}
+
+func (c *comparison) compareChunks(chunks []archive.Chunk) (failure error) {
+	bodies := make([][]byte, len(chunks))
+	task.Each(c.Task, len(chunks), objectsAtOnce, func(i int, done func([]error, error)) {
+		bodies[i] = make([]byte, chunks[i].Bytes())
+		c.ReadChunk(chunks[i], bodies[i], done)
+	}, func(i int, damage []error, err error) bool {
+		failure = err
+		for j, piece := range chunks[i] {
+			switch p := c.partitions[piece.Copy]; {
+			case failure != nil, p.difference != "":
+			case damage[j] != nil:
+				p.difference = damage[j].Error()
+			default:
+				p.difference, failure = c.comparePiece(p, piece, chunks[i].Batches(bodies[i], j))
+			}
+		}
+		bodies[i] = nil
+		return failure == nil
+	})
+	return failure
+}
+
+func (c *comparison) noteUncovered(checkpoint *archive.Checkpoint, topics archive.Selection) {
 	for _, name := range slices.Sorted(maps.Keys(c.metadata.Topics)) {
 		switch t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]; {
-		case !topics.MatchString(name) || at.IsInternal || strings.HasPrefix(name, "__"):
+		case !topics.Has(name) || at.IsInternal || strings.HasPrefix(name, "__"):
 		case t == nil:
+			c.Uncovered++
 			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint does not have the cluster's topic %s.", name))
 		case t.Lacks != "":
 			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint has only a part of topic %s: %s.", name, t.Lacks))
@@ -164,22 +253,18 @@ func (s *stream) advance() bool {
 	return true
 }
 
-func (c *comparison) comparePartition(tail source.Tail, span *archive.Span, isCompacted bool) (difference string, _ error) {
-	name, from, pieces := tail.Partition, tail.Offset, span.Pieces
-	stored := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) {
-		for pieces[0].To <= offset {
-			pieces = pieces[1:]
+func (c *comparison) comparePiece(p *compared, piece archive.Piece, batches []byte) (difference string, _ error) {
+	name, from, isCompacted := p.Partition, max(p.Offset, piece.From), p.isCompacted
+	stored := &stream{position: from, end: piece.To, read: func(int64) ([]byte, error) { return batches, nil }}
+	live := &stream{position: from, end: piece.To, read: func(offset int64) (_ []byte, err error) {
+		if p.dropFetchedBelow(offset) == nil {
+			tail := p.Tail
+			tail.Offset = offset
+			p.fetched, err = c.fetch(tail)
 		}
-		if pieces[0].IsHole() {
-			return nil, &archive.Damage{Key: archive.CheckpointPrefix, Cause: errors.New("no checkpoint lists " + pieces[0].Offsets())}
-		}
-		batches := make([]byte, pieces[0].Bytes)
-		return batches, task.Do(c.Task, func(done func(error)) { c.ReadPiece(pieces[0], batches, done) })
+		return p.dropFetchedBelow(offset), err
 	}}
-	live := &stream{position: from, end: span.To, read: func(offset int64) ([]byte, error) {
-		tail.Offset = offset
-		return c.fetch(tail)
-	}}
+	defer p.dropFetchedBelow(piece.To)
 	defer stored.dec.Release()
 	defer live.dec.Release()
 	hasStored, hasLive := stored.advance(), live.advance()
@@ -191,7 +276,7 @@ func (c *comparison) comparePartition(tail source.Tail, span *archive.Span, isCo
 			}
 			hasLive = live.advance()
 		case !hasLive || ours.Offset < theirs.Offset:
-			if !isCompacted || !hasLive && live.position < span.To {
+			if !isCompacted || !hasLive && live.position < piece.To {
 				return fmt.Sprintf("the cluster lacks the record at offset %d", ours.Offset), nil
 			}
 			hasStored = stored.advance()
@@ -201,9 +286,6 @@ func (c *comparison) comparePartition(tail source.Tail, span *archive.Span, isCo
 			c.Records++
 			hasStored, hasLive = stored.advance(), live.advance()
 		}
-	}
-	if archive.IsDamage(stored.err) {
-		return stored.err.Error(), nil
 	}
 	if err := errors.Join(stored.err, live.err); err != nil {
 		return "", fmt.Errorf("cannot compare %s: %w", name, err)
@@ -224,6 +306,7 @@ func (c *comparison) fetch(tail source.Tail) ([]byte, error) {
 	if c.clients[addr] == nil {
 		c.clients[addr] = c.cluster.Dial(addr)
 	}
+	fetchBytes := int32(min(max(bufferBytes/len(c.partitions), minFetchBytes), maxFetchBytes))
 	req, version := c.metadata.FetchRequest([]source.Position{{Partition: name, Offset: offset}}, fetchBytes, fetchBytes, 500*time.Millisecond)
 	for range maxEmptyFetches {
 		resp, err := task.Await(c.Task, func(done func(protocol.Response, error)) {

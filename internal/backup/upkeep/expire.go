@@ -129,7 +129,7 @@ func (e *expiry) deleteAbandoned(numbers archive.Range) error {
 func (e *expiry) deleteUnnamed(uploads map[int64][]env.ObjectInfo) (failure error) {
 	numbers := slices.Sorted(maps.Keys(uploads))
 	task.Each(e.archive.Task, len(numbers), archive.Width, func(i int, done func(*archive.Checkpoint, error)) {
-		e.archive.Read(numbers[i], done)
+		e.archive.ReadExtents(numbers[i], done)
 	}, func(i int, c *archive.Checkpoint, err error) bool {
 		if archive.IsDamage(err) {
 			return true
@@ -178,18 +178,20 @@ func (e *expiry) readHolds() error {
 func (e *expiry) findLive() error {
 	kept := cmp.Or(e.Held, e.Oldest)
 	starts := neededOffsets(kept)
-	return e.archive.Back(kept.Number-1, archive.Width, func(number int64, c *archive.Checkpoint, damage error) bool {
+	return e.archive.BackExtents(kept.Number-1, archive.Width, func(number int64, c *archive.Checkpoint, damage error) bool {
 		if damage != nil {
 			e.Damage = append(e.Damage, damage)
 			return true
 		}
 		isNeeded := number == kept.Base
-		c.Pieces(func(id uint64, p archive.Piece) {
-			if start, isKept := starts[id]; isKept && p.To > start {
-				e.isLive[p.Key], isNeeded = true, true
+		for _, p := range c.Pieces() {
+			if start, isKept := starts[p.Copy]; isKept && p.To > start {
+				e.isLive[p.Key] = true
+				isNeeded = true
 			}
-		})
-		if e.isRead[number] = true; !isNeeded {
+		}
+		e.isRead[number] = true
+		if !isNeeded {
 			e.doomed = append(e.doomed, number)
 		}
 		return true

@@ -28,20 +28,8 @@ type verification struct {
 	*archive.Archive
 	numbers    archive.Range
 	onProgress func(done, total int64)
-	spans      map[uint64]*namedSpan // all that some checkpoint restores, by copy
-	objects    []object              // to be checked
-}
-
-type namedSpan struct {
-	archive.Span
-	partition string // its name, or its PartitionKey until all topics are known
-}
-
-// object is a data object, with the extents that some checkpoint restores.
-type object struct {
-	key    string
-	pieces []archive.Piece
-	spans  []*namedSpan
+	spans      map[uint64]*archive.Span // all that some checkpoint restores, by copy
+	objects    [][]archive.Piece        // the needed pieces of the objects to be checked
 }
 
 // Verify checks that every checkpoint which has not expired can be read, that the extents cover its offsets
@@ -52,7 +40,7 @@ func Verify(a *archive.Archive, onProgress func(done, total int64)) (Report, err
 		if err != nil {
 			return Report{}, err
 		}
-		v := &verification{Archive: a, numbers: numbers, onProgress: onProgress, spans: map[uint64]*namedSpan{}}
+		v := &verification{Archive: a, numbers: numbers, onProgress: onProgress, spans: map[uint64]*archive.Span{}}
 		if err := v.readStates(); err != nil {
 			return v.Report, err
 		}
@@ -112,7 +100,7 @@ func (v *verification) readStates() error {
 		note(oldest.State)
 	}
 	for _, s := range v.spans {
-		s.partition = cmp.Or(names[s.partition], s.partition)
+		s.Name = cmp.Or(names[s.Name], s.Name)
 	}
 	return cmp.Or(err, v.readBases(slices.Sorted(maps.Keys(bases))))
 }
@@ -131,7 +119,7 @@ func (v *verification) cover(partition string, c archive.Copy, start int64) {
 	if s := v.spans[c.ID]; s != nil {
 		s.From, s.To = min(s.From, start), max(s.To, c.End)
 	} else {
-		v.spans[c.ID] = &namedSpan{archive.Span{Copy: c.ID, From: start, To: c.End}, partition}
+		v.spans[c.ID] = &archive.Span{Name: partition, Copy: c.ID, From: start, To: c.End} // readStates replaces the key by a name
 	}
 }
 
@@ -153,10 +141,10 @@ func (v *verification) readBases(numbers []int64) (failure error) {
 	return failure
 }
 
-// readExtents walks back through the checkpoints as a restore does. It keeps only the lowest piece of each span.
+// readExtents walks back through the checkpoints as a restore does.
 func (v *verification) readExtents() error {
 	var failure error
-	err := v.Back(v.numbers.Last, archive.Width, func(number int64, c *archive.Checkpoint, _ error) bool {
+	err := v.BackExtents(v.numbers.Last, archive.Width, func(number int64, c *archive.Checkpoint, _ error) bool {
 		if c != nil {
 			v.addExtents(c)
 		}
@@ -169,56 +157,45 @@ func (v *verification) readExtents() error {
 	if err = cmp.Or(err, failure); err != nil {
 		return err
 	}
-	for _, s := range slices.SortedFunc(maps.Values(v.spans), func(a, b *namedSpan) int {
-		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
+	for _, s := range slices.SortedFunc(maps.Values(v.spans), func(a, b *archive.Span) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	}) {
-		if s.Lowest() > s.From {
-			v.noteHole(s, archive.Piece{From: s.From, To: s.Lowest()})
+		s.Finish()
+		for _, hole := range s.Holes {
+			v.problem("%s has lost %s: the checkpoint that lists them is missing or damaged.", s.Name, hole.Offsets())
 		}
 	}
 	return v.checkObjects()
 }
 
-func (v *verification) noteHole(s *namedSpan, hole archive.Piece) {
-	v.problem("%s has lost %s: the checkpoint that lists them is missing or damaged.", s.partition, hole.Offsets())
-}
-
 func (v *verification) addExtents(c *archive.Checkpoint) {
-	for _, e := range c.PiecesDownwards(func(id uint64) bool { return v.spans[id] != nil }) {
-		s := v.spans[e.Copy]
-		known := len(s.Pieces)
-		s.Prepend(e.Piece)
-		for _, p := range s.Pieces[known:] {
-			if p.IsHole() {
-				v.noteHole(s, p)
-				continue
-			}
-			i := len(v.objects) - 1
-			for first := len(v.objects) - len(c.Objects); i >= max(first, 0) && v.objects[i].key != p.Key; {
-				i--
-			}
-			if i < 0 || v.objects[i].key != p.Key {
-				i, v.objects = len(v.objects), append(v.objects, object{key: p.Key})
-			}
-			v.objects[i].pieces, v.objects[i].spans = append(v.objects[i].pieces, p), append(v.objects[i].spans, s)
+	for _, p := range slices.Backward(c.Pieces()) {
+		s := v.spans[p.Copy]
+		if s == nil {
+			continue
 		}
-		s.Pieces = slices.Delete(s.Pieces, 0, max(len(s.Pieces)-1, 0))
+		isUsed := s.Prepend(p, c.Number)
+		if last := len(v.objects) - 1; isUsed && last >= 0 && v.objects[last][0].Key == p.Key {
+			v.objects[last] = append(v.objects[last], p)
+		} else if isUsed {
+			v.objects = append(v.objects, []archive.Piece{p})
+		}
 	}
 }
 
 func (v *verification) checkObjects() (failure error) {
 	objects := v.objects
 	v.objects = nil
-	task.Each(v.Task, len(objects), objectsAtOnce, func(i int, done func([]byte, error)) { v.Get(objects[i].key, done) }, func(i int, body []byte, err error) bool {
+	task.Each(v.Task, len(objects), objectsAtOnce, func(i int, done func([]byte, error)) { v.Get(objects[i][0].Key, done) }, func(i int, body []byte, err error) bool {
 		if err != nil && !archive.IsDamage(err) {
 			failure = fmt.Errorf("cannot read from the store: %w", err)
 			return false
 		}
 		v.DataObjects, v.Bytes = v.DataObjects+1, v.Bytes+int64(len(body))
-		for j, p := range objects[i].pieces {
+		for _, p := range objects[i] {
 			end := min(p.Position+int64(p.Bytes), int64(len(body)))
 			if damage := cmp.Or(err, p.Check(body[min(p.Position, end):end])); damage != nil {
-				v.problem("%s has lost %s: %v.", objects[i].spans[j].partition, p.Offsets(), damage)
+				v.problem("%s has lost %s: %v.", v.spans[p.Copy].Name, p.Offsets(), damage)
 			}
 		}
 		return true

@@ -23,6 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/configs"
 	"github.com/ottla-io/ottla/internal/cli/mirror"
 	"github.com/ottla-io/ottla/internal/cli/partition"
+	"github.com/ottla-io/ottla/internal/cli/rebalance"
 	"github.com/ottla-io/ottla/internal/cli/topic"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/ottlatest"
@@ -39,7 +40,7 @@ func ottla(ctx context.Context, args ...string) (code int, output string) {
 	var out strings.Builder
 	s := &command.Streams{Out: &out, Err: &out}
 	root := &cobra.Command{Use: "ottla", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), partition.NewGetOffsets(s), mirror.New(s))
+	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), partition.NewGetOffsets(s), mirror.New(s), rebalance.New(s))
 	command.Prepare(s, root)
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
@@ -166,6 +167,7 @@ func TestManualUndoADeletedTopic(t *testing.T) {
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders", 1, "--at "+at)
 	s.words = append(s.words, "2026-03-01T14:30:00Z", at)
 	s.run(s.block("Undo a deleted topic", 0), 0, "Changed nothing", "Restored 1 topics", "had retention.ms=604800000")
+	s.run(s.block("Undo a deleted topic", 1), 0, "Set the retention of 1 topics")
 	s.expectOrders(s.cluster)
 	s.client = newClient(t, s.cluster)
 	s.produce("orders", "d=1")

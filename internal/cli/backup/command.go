@@ -17,6 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/progress"
+	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/remotestore"
@@ -37,7 +39,7 @@ brings the topics of one checkpoint back into an Ottla cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return command.Usage("a subcommand is missing") },
 	}
-	cmd.AddCommand(newRun(s), newList(s), newRestore(s), newVerify(s), newExpire(s))
+	cmd.AddCommand(newRun(s), newList(s), newRestore(s), newApplyRetention(s), newVerify(s), newExpire(s))
 	return cmd
 }
 
@@ -72,7 +74,7 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 				fmt.Fprintf(s.Err, "Warning: %s is empty in %s, so requests go to the cloud provider's public endpoint.\n", key, file)
 			}
 		}
-		e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: logLevel(cmd)}))})
+		e := real.New(real.Options{Logger: slog.New(serve.NewLogHandler(s.Err, logLevel(cmd)))})
 		store, err := remotestore.Open(e, url, properties, nil)
 		if err != nil {
 			return err
@@ -143,8 +145,8 @@ func (s *session) pattern(flag string) (*regexp.Regexp, error) {
 	if _, err := regexp.Compile(expression); err != nil {
 		return nil, command.Usagef("--%s: %v", flag, err)
 	}
-	if flag == "topics" && strings.Contains(strings.Split(expression, "{")[0], ",") {
-		return nil, command.Usage("--topics is a regular expression, and no topic name has a comma; separate names with |")
+	if flag != "groups" && strings.Contains(strings.Split(expression, "{")[0], ",") {
+		return nil, command.Usagef("--%s is a regular expression, and no topic name has a comma; separate names with |", flag)
 	}
 	return regexp.Compile("^(?s:" + expression + ")$") // a group id may have a line break
 }
@@ -204,9 +206,27 @@ func (s *session) printf(format string, args ...any) {
 	fmt.Fprintln(s.Out, command.Printable(fmt.Sprintf(format, args...)))
 }
 
-func size(bytes int64) string {
-	if bytes < 1e5 {
-		return fmt.Sprintf("%d bytes", bytes)
+// selection returns the patterns of --topics and --exclude.
+func (s *session) selection() (selected archive.Selection, err error) {
+	selected.Topics, err = s.pattern("topics")
+	if err == nil && command.Text(s.cmd, "exclude") != "" {
+		selected.Exclude, err = s.pattern("exclude")
 	}
-	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
+	return selected, err
+}
+
+func excludeFlag(cmd *cobra.Command) {
+	cmd.Flags().String("exclude", "", "leave out the topics whose whole name matches this `regex`")
+}
+
+// locating returns a function that shows the progress of a walk through the checkpoints.
+func (s *session) locating(bar *progress.Bar) func(found, total int64) {
+	lastLine := time.Now()
+	return func(found, total int64) {
+		bar.Set("Offsets located", found, total)
+		if bar == nil && time.Since(lastLine) >= plainProgress {
+			lastLine = time.Now()
+			fmt.Fprintf(s.Err, "Reading the checkpoints: located %d of %d offsets.\n", found, total)
+		}
+	}
 }

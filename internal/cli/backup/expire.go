@@ -43,8 +43,9 @@ func (s *session) expire() error {
 	return s.await(func(a *archive.Archive) error {
 		e, err := upkeep.Expire(a, time.Now().Add(-keep).UnixMilli(), dryRun, confirm)
 		if e.PendingBytes > 0 {
-			s.printf("The uploads for the next checkpoint stay, with %s. If no backup is running, you can delete the objects %s*.",
-				size(e.PendingBytes), archive.DataKeyPrefix(e.Pending))
+			s.printf("The uploads for the next checkpoint stay, with %s. If they fill the store, stop the backup, "+
+				"and delete the objects %s* unless ottla backup list --checkpoints shows checkpoint %d.",
+				archive.FormatSize(e.PendingBytes), archive.DataKeyPrefix(e.Pending), e.Pending)
 		}
 		if err != nil {
 			return err
@@ -103,9 +104,9 @@ func (s *session) printExpiry(e upkeep.Expiry, dryRun bool) {
 	switch {
 	case e.Oldest != nil:
 		s.printf("%s %d checkpoints and %d data objects with %s. The backup %s at %s.",
-			verb, e.Checkpoints, e.DataObjects, size(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
+			verb, e.Checkpoints, e.DataObjects, archive.FormatSize(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
 	case e.DataObjects > 0:
-		s.printf("No checkpoint is old enough to expire. %s %d uploads of failed checkpoints with %s.", verb, e.DataObjects, size(e.DataBytes))
+		s.printf("No checkpoint is old enough to expire. %s %d uploads of failed checkpoints with %s.", verb, e.DataObjects, archive.FormatSize(e.DataBytes))
 	default:
 		s.printf("No checkpoint is old enough to expire.")
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -15,12 +16,15 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/progress"
 )
 
 func newList(s *command.Streams) *cobra.Command {
 	cmd := newSubcommand(s, "list --store URL", "Show the times and the topics that can be restored, deleted ones too", (*session).list)
 	f := cmd.Flags()
 	f.String("topics", ".*", "only the topics whose whole name matches this `regex`")
+	excludeFlag(cmd)
+	f.Bool("sizes", false, "show all offsets and bytes, although that reads every checkpoint of a long backup")
 	f.String("at", "", "show the backup as it was at this `time`, in RFC 3339 or as a duration ago")
 	f.Bool("checkpoints", false, "list the checkpoints instead, the newest first")
 	f.Bool("json", false, "print JSON")
@@ -39,15 +43,18 @@ type listing struct {
 
 // listedTopic has no times if no checkpoint has all of it.
 type listedTopic struct {
-	Name       string `json:"name"`
-	ID         string `json:"id"`
-	Partitions int32  `json:"partitions"`
-	From       string `json:"from,omitempty"`
-	To         string `json:"to,omitempty"`
-	IsDeleted  bool   `json:"deleted,omitempty"`
-	IsExcluded bool   `json:"excluded,omitempty"`
-	Lacks      string `json:"lacks,omitempty"`
-	Missed     string `json:"missed,omitempty"`
+	Name       string   `json:"name"`
+	ID         string   `json:"id"`
+	Partitions int32    `json:"partitions"`
+	From       string   `json:"from,omitempty"`
+	To         string   `json:"to,omitempty"`
+	IsDeleted  bool     `json:"deleted,omitempty"`
+	IsExcluded bool     `json:"excluded,omitempty"`
+	Lacks      string   `json:"lacks,omitempty"`
+	Missed     string   `json:"missed,omitempty"`
+	Offsets    *int64   `json:"offsets,omitempty"`
+	Bytes      *int64   `json:"bytes,omitempty"`
+	Events     []string `json:"events,omitempty"`
 }
 
 type listedCheckpoint struct {
@@ -60,7 +67,7 @@ type listedCheckpoint struct {
 }
 
 func (s *session) list() error {
-	topics, err := s.pattern("topics")
+	topics, err := s.selection()
 	atMs, atErr := s.at()
 	if err = cmp.Or(err, atErr); err != nil {
 		return err
@@ -85,11 +92,11 @@ func (s *session) list() error {
 			Groups: len(newest.State.Groups), Stale: newest.Stale,
 		}
 		if s.cmd.Flags().Changed("checkpoints") {
-			l.Checkpoints, err = listCheckpoints(a, numbers, topics.MatchString)
+			l.Checkpoints, err = listCheckpoints(a, numbers, topics.Has)
 			return err
 		}
-		l.Topics = slices.DeleteFunc(listTopics(newest, oldest.TimeMs), func(t listedTopic) bool { return !topics.MatchString(t.Name) })
-		return nil
+		l.Topics, err = s.listTopics(a, numbers, oldest.TimeMs, newest, topics)
+		return err
 	})
 	if isJSON, _ := s.cmd.Flags().GetBool("json"); err == nil && isJSON {
 		return json.NewEncoder(s.Out).Encode(l)
@@ -114,32 +121,38 @@ func (s *session) newest(a *archive.Archive, numbers archive.Range, atMs int64) 
 	return c, err
 }
 
-func listTopics(c *archive.Checkpoint, oldestMs int64) (all []listedTopic) {
-	add := func(t listedTopic, firstMs, lastMs int64) {
-		if lastMs >= oldestMs {
-			t.From, t.To = archive.FormatTime(max(firstMs, oldestMs)), archive.FormatTime(lastMs)
-		}
-		if t.To != "" || !t.IsDeleted && !t.IsExcluded {
-			all = append(all, t)
-		}
+func (s *session) listTopics(a *archive.Archive, numbers archive.Range, oldestMs int64, c *archive.Checkpoint, topics archive.Selection) (all []listedTopic, _ error) {
+	bar := progress.NewCounter(s.Err)
+	defer bar.Clear()
+	a.OnLocate = s.locating(bar)
+	found := archive.Incarnations(oldestMs, c, topics.Has)
+	if err := a.Measure(numbers, c, found, !command.Given(s.cmd, "sizes")); err != nil {
+		return nil, err
 	}
-	for name, t := range c.State.Topics {
-		listed, lastMs := listedTopic{Name: name, ID: t.ID.String(), Partitions: t.Partitions, Lacks: t.Lacks}, c.TimeMs
-		if t.Lacks != "" {
-			lastMs = t.WholeMs
+	for _, t := range found {
+		listed := listedTopic{
+			Name: t.Name, ID: t.ID, Partitions: t.Partitions, IsDeleted: t.IsDeleted, IsExcluded: t.IsExcluded, Offsets: t.Offsets, Bytes: t.Bytes,
 		}
-		if t.MissedMs >= oldestMs {
-			listed.Missed = t.Missed
+		if t.ToMs > 0 {
+			listed.From, listed.To = archive.FormatTime(t.FromMs), archive.FormatTime(t.ToMs)
 		}
-		add(listed, t.FirstMs, lastMs)
+		if t.Topic != nil {
+			listed.Lacks = t.Topic.Lacks
+			listed.Events = t.Topic.Losses(oldestMs)
+			if t.Topic.MissedMs >= oldestMs {
+				listed.Missed = t.Topic.Missed
+			}
+		}
+		all = append(all, listed)
 	}
-	for id, t := range c.State.Deleted {
-		add(listedTopic{Name: t.Name, ID: id, Partitions: t.Partitions, IsDeleted: !t.IsExcluded, IsExcluded: t.IsExcluded}, t.FirstMs, t.LastMs)
+	return all, nil
+}
+
+func numberOrDash(n *int64) string {
+	if n == nil {
+		return "-"
 	}
-	slices.SortFunc(all, func(a, b listedTopic) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.From, b.From), cmp.Compare(a.ID, b.ID))
-	})
-	return all
+	return strconv.FormatInt(*n, 10)
 }
 
 func listCheckpoints(a *archive.Archive, numbers archive.Range, isWanted func(string) bool) (all []listedCheckpoint, failure error) {
@@ -176,7 +189,7 @@ func (s *session) printListing(l listing) error {
 	if l.Checkpoints != nil {
 		fmt.Fprintln(table, "CHECKPOINT\tTIME\tINCOMPLETE")
 	} else {
-		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tNOTE")
+		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tOFFSETS\tBYTES\tNOTE")
 	}
 	for _, c := range l.Checkpoints {
 		fmt.Fprintf(table, "%d\t%s\t%s\n", c.Number, cmp.Or(c.Time, "-"), command.Printable(cmp.Or(c.Damage, strings.Join(c.Incomplete, " "), "-")))
@@ -187,7 +200,7 @@ func (s *session) printListing(l listing) error {
 			notes = append(notes, "deleted")
 		}
 		if t.IsExcluded {
-			notes = append(notes, "then excluded by the backup's --topics")
+			notes = append(notes, "then excluded by the backup's --topics or --exclude")
 		}
 		if t.Lacks != "" {
 			notes = append(notes, "incomplete: "+t.Lacks)
@@ -195,7 +208,13 @@ func (s *session) printListing(l listing) error {
 		if t.Missed != "" {
 			notes = append(notes, "missed "+t.Missed)
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", command.Printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"), command.Printable(cmp.Or(strings.Join(notes, "; "), "-")))
+		notes = append(notes, t.Events...)
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", command.Printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"),
+			numberOrDash(t.Offsets), numberOrDash(t.Bytes), command.Printable(cmp.Or(strings.Join(notes, "; "), "-")))
 	}
-	return table.Flush()
+	err := table.Flush()
+	if !command.Given(s.cmd, "sizes") && slices.ContainsFunc(l.Topics, func(t listedTopic) bool { return t.To != "" && t.Bytes == nil }) {
+		fmt.Fprintln(s.Err, "Add --sizes for the missing figures. That reads every checkpoint.")
+	}
+	return err
 }

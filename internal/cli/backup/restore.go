@@ -36,22 +36,25 @@ exit code 0 means that it has restored all that it has listed. After an interrup
 	f := cmd.Flags()
 	f.String("at", "", "the last checkpoint up to this `time`, in RFC 3339 or as a duration ago; the newest by default")
 	f.String("topics", ".*", "restore the topics whose whole name matches this `regex` (RE2); all by default")
+	excludeFlag(cmd)
+	f.Bool("offsets-only", false, "only set the offsets of --groups, which must be stopped, in topics that the cluster has")
 	f.StringSlice("rename", nil, "restore a topic under another name, as `old=new`; may be repeated")
 	f.String("groups", ".*", "restore the offsets of the groups whose whole id matches this `regex`; all by default, and none with --rename")
 	f.Bool("acls", false, "add the checkpoint's ACLs; with --topics, only those that name these topics")
 	f.Bool("quotas", false, "add the checkpoint's quotas that the cluster does not have")
-	f.StringSlice("accept", nil, "go on despite this `kind` of loss: lag for a checkpoint that lacks records, damage for lost objects")
+	f.StringSlice("accept", nil, "go on despite this `kind` of problem: lag for a checkpoint that lacks records, damage for lost objects, "+
+		"space for disks that may fill, offsets for groups that have started early")
 	f.String("listen", "", "the `host:port` to listen on; by default a free port on the address that reaches the cluster")
 	f.String("advertise", "", "the `host:port` at which every broker reaches that port, if it is another")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, the default, is no limit")
 	f.String("timeout", "5m", "give up after this `duration` without progress; 5m by default")
-	f.Bool("dry-run", false, "check the plan and show it, but read no records and change nothing")
+	f.Bool("dry-run", false, "show the plan, and check the rights, the free space and that the objects exist, but read no records and change nothing")
 	return cmd
 }
 
 func (s *session) restoreOptions() (o restore.Options, _ error) {
 	f := s.cmd.Flags()
-	var errs [7]error
+	var errs [6]error
 	o.Store, o.AtText, o.IsWholeCluster = s.store, command.Text(s.cmd, "at"), !f.Changed("topics")
 	o.Required = s.alternatives()
 	o.ACLs, _ = f.GetBool("acls")
@@ -64,14 +67,19 @@ func (s *session) restoreOptions() (o restore.Options, _ error) {
 	groups := command.Text(s.cmd, "groups")
 	o.NeedsGroups, o.NamesGroups = groups != "", groups != "" && groups != ".*"
 	o.AtMs, errs[1] = s.at()
-	o.Topics, errs[2] = s.pattern("topics")
+	var selected archive.Selection
+	selected, errs[2] = s.selection()
+	o.Topics, o.Exclude = selected.Topics, selected.Exclude
 	o.Groups, errs[3] = s.pattern("groups")
 	o.Throttle, errs[4] = s.throttle()
 	o.Patience, errs[5] = s.duration("timeout", time.Second)
 	kinds, _ := f.GetStringSlice("accept")
-	o.AcceptLag, o.AcceptDamage = slices.Contains(kinds, "lag"), slices.Contains(kinds, "damage")
-	if i := slices.IndexFunc(kinds, func(kind string) bool { return kind != "lag" && kind != "damage" }); i >= 0 {
-		errs[6] = command.Usagef("--accept is %q; use lag or damage", kinds[i])
+	accepted := map[string]*bool{"lag": &o.AcceptLag, "damage": &o.AcceptDamage, "space": &o.AcceptSpace, "offsets": &o.AcceptOffsets}
+	for _, kind := range kinds {
+		if accepted[kind] == nil {
+			return o, command.Usagef("--accept is %q; use space, offsets, lag or damage", kind)
+		}
+		*accepted[kind] = true
 	}
 	return o, cmp.Or(errs[:]...)
 }
@@ -144,11 +152,18 @@ func (s *session) restore() error {
 		return err
 	}
 	o.Dialer, o.Bootstrap = c.dialer, c.bootstrap
+	if command.Given(s.cmd, "offsets-only") {
+		return s.restoreOffsets(o)
+	}
 	if err := s.openPort(&o); err != nil {
 		return err
 	}
 	bar, lastLine := progress.NewCounter(s.Err), time.Now()
-	o.OnPlan = func(p *restore.Plan) { s.printPlan(p, o) }
+	o.OnPlanning = s.locating(bar)
+	o.OnPlan = func(p *restore.Plan) {
+		bar.Clear()
+		s.printPlan(p, o)
+	}
 	o.OnNote = func(note string) { bar.Clear(); s.printf("%s", note) }
 	o.OnProgress = func(offsets, total int64, waiting []string) {
 		if bar.Set("Offsets restored", offsets, total); (bar == nil || offsets >= total) && len(waiting) > 0 && time.Since(lastLine) >= plainProgress {
@@ -186,7 +201,7 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 		if t.Name != name {
 			name += " as " + t.Name
 		}
-		if s.printf("Topic %s: %d partitions, %d offsets, %s.", name, t.Partitions, t.Offsets, size(t.Bytes)); t.Lacks != "" {
+		if s.printf("Topic %s: %d partitions, %d offsets, %s.", name, t.Partitions, t.Offsets, archive.FormatSize(t.Bytes)); t.Lacks != "" {
 			s.printf("  It is incomplete, and its transactions may be torn: %s.", t.Lacks)
 		}
 	}
@@ -204,6 +219,12 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 	}
 	for _, warning := range p.Warnings {
 		s.printf("Warning: %s.", warning)
+	}
+	if len(p.Others) > 0 {
+		s.printf("Warning: this restore leaves out the following topics, which the backup has at other times:")
+	}
+	for _, line := range p.Others {
+		s.printf("  %s", line)
 	}
 	if cause := p.Stale[archive.Groups]; cause != "" && command.Text(s.cmd, "groups") != "" {
 		s.printf("Some groups have the offsets of an earlier checkpoint, or none: %s.", cause)
@@ -230,5 +251,9 @@ func (s *session) printResult(p *restore.Plan) {
 	if len(p.ACLs)+len(p.Quotas) > 0 {
 		s.printf("No backup has SCRAM users, delegation tokens or broker settings; create them again.")
 	}
-	s.printf("Restored %d topics. Their records do not expire until you set retention.ms or retention.bytes with ottla configs.", len(p.Topics))
+	s.printf("Restored %d topics. Their records do not expire until you set a retention.", len(p.Topics))
+	if slices.ContainsFunc(p.Topics, func(t *restore.Topic) bool { return len(t.Retention()) > 0 }) {
+		s.printf("When their consumers have caught up, put the old retention back. The brokers then delete the records that exceed it:")
+		s.printf("  %s", s.applyRetentionLine(p))
+	}
 }

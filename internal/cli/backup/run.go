@@ -22,12 +22,14 @@ first checkpoint fails, or if another backup writes to the store. It needs no ri
 	admin.Flags(cmd)
 	f := cmd.Flags()
 	f.String("topics", ".*", "back up the topics whose whole name matches this `regex` (RE2); all by default")
+	excludeFlag(cmd)
 	f.String("groups", ".*", "back up the groups whose whole id matches this `regex`; all by default, and none for ''")
 	f.String("interval", "10s", "the `duration` between checkpoints; 10s by default")
 	f.String("full-copy-interval", "7d", "copy a compacted partition anew after this `duration`, so that its history can expire; 7d by default")
 	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
 	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
 	f.Bool("single-writer", false, "accept a store without conditional writes; you must make sure that no two runs overlap")
+	f.Uint8("fenced-exit-code", 1, "the exit `code` if another backup writes to the store, for a service manager; 1 by default")
 	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
 	return cmd
 }
@@ -35,7 +37,9 @@ first checkpoint fails, or if another backup writes to the store. It needs no ri
 func (s *session) run() error {
 	o := backup.Options{Store: s.store, Required: s.alternatives(), SkipsGroups: command.Text(s.cmd, "groups") == ""}
 	var errs [5]error
-	o.Topics, errs[0] = s.pattern("topics")
+	var selected archive.Selection
+	selected, errs[0] = s.selection()
+	o.Topics, o.Exclude = selected.Topics, selected.Exclude
 	o.Groups, errs[1] = s.pattern("groups")
 	o.Interval, errs[2] = s.duration("interval", 100*time.Millisecond)
 	o.FullCopyInterval, errs[3] = s.duration("full-copy-interval", time.Second)
@@ -62,12 +66,19 @@ func (s *session) run() error {
 	switch err := s.await(func(a *archive.Archive) error { return backup.Run(a.Task, o) }); {
 	case errors.Is(err, task.ErrStopped) && !o.Once:
 		return nil
+	case errors.Is(err, backup.ErrFenced):
+		s.env.Logger().Error("Stopping the backup", "cause", err)
+		code, _ := s.cmd.Flags().GetUint8("fenced-exit-code")
+		return command.Exit(int(code))
+	case err != nil && !o.Once:
+		s.env.Logger().Error("Stopping the backup", "cause", err)
+		return command.Exit(1)
 	case err != nil:
 		return err
 	}
 	status := m.Status.Load()
 	s.printf("Checkpoint %d of %s has %d topics and %d groups. New records: %s.",
-		status.Last.Number, archive.FormatTime(status.Last.TimeMs), len(status.Last.State.Topics), len(status.Last.State.Groups), size(status.Bytes))
+		status.Last.Number, archive.FormatTime(status.Last.TimeMs), len(status.Last.State.Topics), len(status.Last.State.Groups), archive.FormatSize(status.Bytes))
 	if status.MissedOffsets > 0 {
 		return errors.New("the cluster has deleted records before they were backed up; ottla backup list names them; run the backup more often")
 	}

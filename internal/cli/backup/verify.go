@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,19 +25,26 @@ then exits with 1.`
 	f.String("bootstrap-server", "", "also compare the records of a checkpoint with the cluster of this `host:port[,host:port]`")
 	f.String("command-config", "", "a properties `file` with client settings")
 	f.String("topics", ".*", "compare only the topics whose whole name matches this `regex`")
+	excludeFlag(cmd)
+	f.String("max-age", "", "fail if the newest checkpoint is older than this `duration`, or lacks a topic of the compared cluster")
 	f.String("at", "", "compare the checkpoint of this `time` instead of the newest")
 	return cmd
 }
 
-func (s *session) verify() error {
+func (s *session) verify() (err error) {
+	var maxAge time.Duration
+	if s.cmd.Flags().Changed("max-age") {
+		if maxAge, err = s.duration("max-age", time.Millisecond); err != nil {
+			return err
+		}
+	}
 	var compare func(*archive.Archive) ([]string, error)
 	if s.cmd.Flags().Changed("bootstrap-server") {
-		var err error
 		if compare, err = s.comparison(); err != nil {
 			return err
 		}
-	} else if given := command.GivenOf(s.cmd, "command-config", "topics", "at"); len(given) > 0 {
-		return command.Usage("--command-config, --topics and --at need --bootstrap-server")
+	} else if given := command.GivenOf(s.cmd, "command-config", "topics", "exclude", "at"); len(given) > 0 {
+		return command.Usage("--command-config, --topics, --exclude and --at need --bootstrap-server")
 	}
 	return s.await(func(a *archive.Archive) error {
 		bar := progress.NewCounter(s.Err)
@@ -48,8 +56,8 @@ func (s *session) verify() error {
 		if err != nil {
 			return err
 		}
-		s.printf("Read %d checkpoints and %d data objects with %s.", report.Checkpoints, report.DataObjects, size(report.Bytes))
-		gaps, err := s.lastingGaps(a)
+		s.printf("Read %d checkpoints and %d data objects with %s.", report.Checkpoints, report.DataObjects, archive.FormatSize(report.Bytes))
+		gaps, err := s.checkNewest(a, maxAge)
 		if err != nil {
 			return err
 		}
@@ -64,8 +72,8 @@ func (s *session) verify() error {
 	})
 }
 
-// lastingGaps prints and counts the topics that the newest checkpoint lacks a part of, and no recent one has whole.
-func (s *session) lastingGaps(a *archive.Archive) (count int, _ error) {
+// checkNewest prints the age of the newest checkpoint and what it lacks, and counts its problems. maxAge may be 0.
+func (s *session) checkNewest(a *archive.Archive, maxAge time.Duration) (count int, _ error) {
 	numbers, err := a.Range()
 	if err != nil {
 		return 0, err
@@ -74,17 +82,30 @@ func (s *session) lastingGaps(a *archive.Archive) (count int, _ error) {
 	if c == nil {
 		return 0, err
 	}
+	s.printf("The newest checkpoint, of %s, is %v old and has %d topics.", archive.FormatTime(c.TimeMs), age(c.FromMs), len(c.State.Topics))
+	if maxAge > 0 && time.Since(time.UnixMilli(c.FromMs)).Abs() > maxAge {
+		count++
+		s.printf("That is not within --max-age; check that ottla backup run is running, and the clocks.")
+	}
 	for _, name := range c.State.Topics.Keys() {
 		if t := c.State.Topics[name]; t.Lacks != "" && c.TimeMs-t.WholeMs > restore.SlackMs(c) {
 			count++
 			s.printf("The newest checkpoints lack a part of topic %s: %s.", name, t.Lacks)
 		}
 	}
+	for _, id := range c.State.Deleted.Keys() {
+		if d := c.State.Deleted[id]; d.IsExcluded && c.State.Topics[d.Name] == nil {
+			s.printf("The backup's --topics or --exclude now leaves out topic %s.", d.Name)
+			if len(c.State.Topics) == 0 {
+				count++
+			}
+		}
+	}
 	return count, err
 }
 
 func (s *session) comparison() (func(*archive.Archive) ([]string, error), error) {
-	topics, err := s.pattern("topics")
+	topics, err := s.selection()
 	atMs, atErr := s.at()
 	c, clusterErr := s.cluster()
 	return func(a *archive.Archive) ([]string, error) {
@@ -96,7 +117,7 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 		if err != nil {
 			return nil, err
 		}
-		cluster := source.New(source.Options{Env: s.env, Queue: a.Task.Queue, Dialer: c.dialer, Name: "cluster", ClientID: c.clientID, Bootstrap: c.bootstrap})
+		cluster := source.New(source.Options{Env: s.env, Queue: a.Task.Queue, Dialer: c.dialer, Name: "cluster", ClientID: c.clientID, Bootstrap: c.bootstrap, IsBackup: true})
 		defer cluster.Close()
 		result, err := upkeep.Compare(a, checkpoint, topics, cluster)
 		for _, required := range s.alternatives() {
@@ -104,14 +125,18 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 				result.Problems = append(result.Problems, fmt.Sprintf("A part of --topics, %s, matches no topic of the checkpoint.", required))
 			}
 		}
+		if result.Uncovered > 0 && s.cmd.Flags().Changed("max-age") {
+			result.Problems = append(result.Problems, fmt.Sprintf("%d topics are not backed up; check the backup's --topics, or leave them out here with --exclude.", result.Uncovered))
+		}
 		for _, line := range slices.Concat(result.Notes, result.Problems) {
 			s.printf("%s", line)
 		}
 		if err == nil && result.Partitions+len(result.Problems) == 0 {
 			err = errors.New("--topics matches no topic of the checkpoint; ottla backup list shows them")
 		} else if err == nil {
-			s.printf("Compared %d records in %d partitions of the checkpoint of %s.", result.Records, result.Partitions, archive.FormatTime(checkpoint.TimeMs))
+			s.printf("Compared %d records in %d partitions of the checkpoint of %s. The cluster has %d newer offsets in them.",
+				result.Records, result.Partitions, archive.FormatTime(checkpoint.TimeMs), result.Lag)
 		}
-		return result.Problems, source.ForBackup(err)
+		return result.Problems, err
 	}, cmp.Or(err, atErr, clusterErr)
 }

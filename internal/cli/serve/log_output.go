@@ -201,3 +201,6 @@ func (f *logFile) Write(line []byte) (int, error) {
 	}
 	return len(line), nil
 }
+
+// NewLogHandler returns the server's text format for another long-running command.
+func NewLogHandler(w io.Writer, level slog.Level) slog.Handler { return newServerLog(w, level) }

@@ -175,6 +175,10 @@ type Progress struct {
 	// Waiting lists what the promotion waits for, and Lag the offsets that remain to be copied.
 	Waiting []string `json:"waiting,omitempty"`
 	Lag     int64    `json:"lag"`
+	// Unread is why the source was not compared, which does not block once every topic is promoted.
+	Unread string `json:"unread,omitempty"`
+	// Blocking has the findings among Waiting.
+	Blocking []Finding `json:"blocking,omitempty"`
 	// Partitions are those that this attempt has promoted, as they were when they were sealed.
 	Partitions []Partition `json:"partitions,omitempty"`
 	// Forced is set if a failover sealed any of them.

@@ -50,7 +50,11 @@ type Finding struct {
 	Blocks bool   `json:"blocks"`
 	Topic  string `json:"topic,omitempty"`
 	Group  string `json:"group,omitempty"`
-	Text   string `json:"text"`
+	// Setting is the source's key=value in a finding about a topic's or a group's own setting.
+	Setting string `json:"setting,omitempty"`
+	// IsAboutSettings marks a finding of KindUnchecked that stands for findings of KindSettings.
+	IsAboutSettings bool   `json:"aboutSettings,omitempty"`
+	Text            string `json:"text"`
 	// Remedy says what resolves it. Its commands lack --bootstrap-server.
 	Remedy string `json:"remedy"`
 }

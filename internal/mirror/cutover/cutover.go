@@ -82,7 +82,8 @@ func Compare(clusters *Clusters) []api.Finding {
 	c.compareSettings()
 	c.compareAccess()
 	for _, f := range c.Unchecked {
-		c.about(api.KindUnchecked, f.Topic, f.Group).warn(f.Remedy, "%s", f.Text)
+		f.Kind = api.KindUnchecked
+		c.findings = append(c.findings, f)
 	}
 	rank := func(f api.Finding) int {
 		i := slices.Index(kinds, f.Kind)

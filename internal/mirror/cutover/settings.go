@@ -88,6 +88,7 @@ func (c *comparison) compareSettings() {
 }
 
 func (c *comparison) compareOwn(about subject, kind, name string, s Setting) {
+	about.f.Setting = s.Key + "=" + s.Source
 	switch {
 	case s.Invalid != "":
 		about.warn("if it matters, choose a value with ottla configs --alter --"+kind+" "+word(name), "%s %s sets %s=%s at the source, which is not copied: %s",

@@ -29,7 +29,7 @@ func (c *Cluster) tryACLs(addresses []string, done func([]acl.Binding, error)) {
 		case err != nil && len(addresses) > 1:
 			c.tryACLs(addresses[1:], done)
 		case err != nil:
-			done(nil, fmt.Errorf("cannot read the source's ACLs: %w", err))
+			done(nil, fmt.Errorf("cannot read %s's ACLs: %w", c.terms.cluster, err))
 		default:
 			done(readACLs(resp))
 		}
@@ -44,7 +44,7 @@ func readACLs(resp *protocol.DescribeAclsResponse) (all []acl.Binding, _ error) 
 	case kerr.ClusterAuthorizationFailed.Code:
 		return nil, ErrClusterDenied
 	default:
-		return nil, fmt.Errorf("the source does not list its ACLs: %s: %.200q", kerr.Name(resp.ErrorCode), *cmp.Or(resp.ErrorMessage, new("")))
+		return nil, fmt.Errorf("DescribeAcls fails with %s: %.200q", kerr.Name(resp.ErrorCode), *cmp.Or(resp.ErrorMessage, new("")))
 	}
 	for _, r := range resp.Resources {
 		for _, a := range r.Acls {

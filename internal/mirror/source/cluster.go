@@ -39,11 +39,14 @@ type Options struct {
 	ClientID  string
 	Bootstrap []string
 	ClusterID string // "" accepts any
+	// IsBackup keeps the words source and mirror out of the errors.
+	IsBackup bool
 }
 
 // Cluster holds the connections to a source, apart from those that fetch records.
 type Cluster struct {
 	Options
+	terms       terms
 	connections map[string]*connection // by address
 	known       []string               // the brokers' addresses in the last metadata
 	knownID     string                 // the cluster id in the last metadata
@@ -55,7 +58,7 @@ type Cluster struct {
 
 // New returns a Cluster that has not connected yet.
 func New(o Options) *Cluster {
-	return &Cluster{Options: o, connections: map[string]*connection{}, topicIDs: map[string]uuid.UUID{}}
+	return &Cluster{Options: o, terms: termsOf(o), connections: map[string]*connection{}, topicIDs: map[string]uuid.UUID{}}
 }
 
 // Close ends the connections. Running and later requests fail.
@@ -135,13 +138,14 @@ func (m *Metadata) Addresses() []string { return slices.Sorted(maps.Values(m.Bro
 
 // checkVersions fails unless a peer is a broker whose Fetch tells the log start offset, and whose Metadata can be
 // kept from creating topics. Kafka has both since 1.0.
-func checkVersions(v rpc.Versions) error {
+func (c *Cluster) checkVersions(v rpc.Versions) error {
 	for _, needed := range []struct{ key, version int16 }{{protocol.KeyMetadata, 4}, {protocol.KeyFetch, 5}} {
 		switch served, ok := v[needed.key]; {
 		case !ok:
 			return fmt.Errorf("it does not serve %s, so it is no broker; name a listener for clients, not that of a controller", protocol.Lookup(needed.key).Name)
 		case served.MaxVersion < needed.version:
-			return fmt.Errorf("it serves %s only up to version %d, and a mirror needs version %d", protocol.Lookup(needed.key).Name, served.MaxVersion, needed.version)
+			return fmt.Errorf("it serves %s only up to version %d, and a %s needs version %d",
+				protocol.Lookup(needed.key).Name, served.MaxVersion, c.terms.reader, needed.version)
 		}
 	}
 	return nil
@@ -177,7 +181,7 @@ func (c *Cluster) Peek(addr string, topics []string, done func(*Metadata, error)
 	var hasEpochs bool
 	send(c.connectionTo(addr), func(v rpc.Versions) (protocol.Request, error) {
 		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
-		return metadataRequest(topics), checkVersions(v)
+		return metadataRequest(topics), c.checkVersions(v)
 	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
 		var m *Metadata
 		if err == nil {
@@ -211,7 +215,7 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 	conn := c.connectionTo(addresses[0])
 	send(conn, func(v rpc.Versions) (protocol.Request, error) {
 		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
-		return req, checkVersions(v)
+		return req, c.checkVersions(v)
 	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
 		var m *Metadata
 		if err == nil {
@@ -240,7 +244,7 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, hasEpochs bool) (*Metadata, error) {
 	switch {
 	case resp.ClusterId == nil || *resp.ClusterId == "" || len(resp.Brokers) == 0:
-		return nil, fmt.Errorf("source broker %s names no cluster id or no brokers", addr)
+		return nil, fmt.Errorf("%s %s names no cluster id or no brokers", c.terms.broker, addr)
 	case c.ClusterID != "" && *resp.ClusterId != c.ClusterID:
 		return nil, fmt.Errorf("%w: %s belongs to cluster %.40q, not to %s", ErrReplaced, addr, *resp.ClusterId, c.ClusterID)
 	}

@@ -80,13 +80,13 @@ func (conn *connection) identify(done func(error)) {
 	req := protocol.NewMetadataRequest()
 	req.AllowAutoTopicCreation, req.Topics = false, []protocol.MetadataRequestTopic{}
 	send(conn, func(rpc.Versions) (protocol.Request, error) { return req, nil }, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
-		const remedy = "the source's advertised.listeners must name addresses at which the destination's brokers reach it"
+		remedy := c.terms.cluster + "'s advertised.listeners must name addresses at which " + c.terms.connector + " it"
 		switch {
 		case err != nil && !slices.Contains(c.Bootstrap, conn.addr):
 			err = fmt.Errorf("%w (if that broker is running: %s)", err, remedy)
 		case err != nil:
 		case resp.ClusterId == nil || *resp.ClusterId != c.knownID:
-			err = fmt.Errorf("the source advertises a broker at %s, but another cluster responds there; %s", conn.addr, remedy)
+			err = fmt.Errorf("%s advertises a broker at %s, but another cluster responds there; %s", c.terms.cluster, conn.addr, remedy)
 		default:
 			conn.isIdentified = true
 		}
@@ -149,7 +149,7 @@ func (conn *connection) explain(err error) error {
 		err = errors.New("it responds with TLS; set security.protocol to SSL or SASL_SSL")
 	}
 	if errors.Is(err, rpc.ErrUnsupportedVersion) {
-		err = fmt.Errorf("%w, which a mirror needs", err)
+		err = fmt.Errorf("%w, which a %s needs", err, conn.c.terms.reader)
 	}
-	return fmt.Errorf("source broker %s: %w", conn.addr, err)
+	return fmt.Errorf("%s %s: %w", conn.c.terms.broker, conn.addr, err)
 }

@@ -37,7 +37,7 @@ func (c *Cluster) GroupSettings(m *Metadata, pattern *regexp.Regexp, done func(m
 func readGroupSettings(resp *protocol.DescribeConfigsResponse, all map[string]map[string]string) (err error) {
 	for _, r := range resp.Results {
 		if r.ErrorCode != kerr.None {
-			err = fmt.Errorf("the source responds with %s to DescribeConfigs on group %q", kerr.Name(r.ErrorCode), r.ResourceName)
+			err = fmt.Errorf("DescribeConfigs on group %q fails: %w", r.ResourceName, kerr.FromCode(r.ErrorCode))
 			continue
 		}
 		own := map[string]string{}

@@ -41,7 +41,7 @@ func (c *Cluster) Groups(m *Metadata, pattern *regexp.Regexp, done func([]Group,
 	Each(len(addresses), len(addresses), func(i int, next func(error)) {
 		ask(c, addresses[i], protocol.NewListGroupsRequest(), 5, func(resp *protocol.ListGroupsResponse, err error) {
 			if err == nil && resp.ErrorCode != kerr.None {
-				err = fmt.Errorf("source broker %s does not list its groups: %s", addresses[i], kerr.Name(resp.ErrorCode))
+				err = fmt.Errorf("%s %s does not list its groups: %s", c.terms.broker, addresses[i], kerr.Name(resp.ErrorCode))
 			}
 			if err == nil {
 				for _, g := range resp.Groups {
@@ -108,11 +108,11 @@ func (c *Cluster) Active(m *Metadata, groups []Group, done func(map[string]bool,
 				return
 			}
 			if len(resp.Groups) != len(ids) {
-				err = fmt.Errorf("source broker %s leaves groups out of its DescribeGroups response", addr)
+				err = fmt.Errorf("%s %s leaves groups out of its DescribeGroups response", c.terms.broker, addr)
 			}
 			for _, g := range resp.Groups {
 				if g.ErrorCode != kerr.None {
-					err = fmt.Errorf("the source does not describe group %q: %s", g.GroupId, kerr.Name(g.ErrorCode))
+					err = fmt.Errorf("%s does not describe group %q: %s", c.terms.cluster, g.GroupId, kerr.Name(g.ErrorCode))
 				} else if HasMembers(g.GroupState) {
 					active[g.GroupId] = true
 				}
@@ -171,10 +171,10 @@ func (c *Cluster) Commits(m *Metadata, groups []Group, stable bool, isWanted fun
 		inBatches(m, shares, r.fetchShares, func(error) {
 			for id, result := range r.results {
 				if errors.Is(result.Err, kerr.GroupAuthorizationFailed) {
-					result.Err = fmt.Errorf("%w; grant Describe on it to the mirror's user, or leave it out of --groups", result.Err)
+					result.Err = fmt.Errorf("%w; grant Describe on it to the %s's user, or leave it out of --groups", result.Err, c.terms.reader)
 				}
 				if result.Err != nil {
-					r.results[id] = Commits{Err: fmt.Errorf("cannot read the offsets of group %q at the source: %w", id, result.Err)}
+					r.results[id] = Commits{Err: fmt.Errorf("cannot read the offsets of group %q at %s: %w", id, c.terms.cluster, result.Err)}
 				}
 			}
 			r.advanceFinished(m, shares, func() { done(r.results) })

@@ -61,7 +61,7 @@ func (c *Cluster) listOffsets(m *Metadata, partitions []Partition, replicaID int
 	for _, p := range partitions {
 		leader := m.Leader(p)
 		if leader.Addr == "" {
-			failure = fmt.Errorf("%s has no leader at the source", p)
+			failure = fmt.Errorf("%s has no leader at %s", p, c.terms.cluster)
 			continue
 		}
 		req := requests[leader.Addr]
@@ -93,7 +93,7 @@ func (c *Cluster) listOffsets(m *Metadata, partitions []Partition, replicaID int
 					} else if replicaID == debuggingID && RefusesLogEnd(p.ErrorCode) {
 						offsets[name] = Hidden
 					} else {
-						err = fmt.Errorf("the source gives no offset for %s: %s", name, kerr.Name(p.ErrorCode))
+						err = fmt.Errorf("%s gives no offset for %s: %s", c.terms.cluster, name, kerr.Name(p.ErrorCode))
 					}
 				}
 			}
@@ -101,7 +101,7 @@ func (c *Cluster) listOffsets(m *Metadata, partitions []Partition, replicaID int
 		})
 	}, func(err error) {
 		if err = cmp.Or(err, failure); err == nil && len(offsets) < len(partitions) {
-			err = errors.New("the source left partitions out of its ListOffsets response")
+			err = errors.New(c.terms.cluster + " left partitions out of its ListOffsets response")
 		}
 		done(offsets, err)
 	})
@@ -126,7 +126,7 @@ func (c *Cluster) Settings(m *Metadata, topics, keys []string, done func(map[str
 	settings := map[string]Settings{}
 	req := protocol.NewDescribeConfigsRequest()
 	for _, name := range topics {
-		settings[name] = Settings{Err: fmt.Errorf("the source does not describe the settings of topic %s", name)}
+		settings[name] = Settings{Err: fmt.Errorf("%s does not describe the settings of topic %s", c.terms.cluster, name)}
 		req.Resources = append(req.Resources, protocol.DescribeConfigsRequestDescribeConfigsResource{
 			ResourceType: topicResource, ResourceName: name, ConfigurationKeys: keys,
 		})
@@ -144,9 +144,9 @@ func (c *Cluster) Settings(m *Metadata, topics, keys []string, done func(map[str
 		for _, r := range resp.Results {
 			s := Settings{Values: map[string]string{}, Own: map[string]string{}}
 			if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-				s.Err = fmt.Errorf("the source denies DescribeConfigs on topic %s; grant it to the mirror's user", r.ResourceName)
+				s.Err = fmt.Errorf("%s denies DescribeConfigs on topic %s; grant it to the %s's user", c.terms.cluster, r.ResourceName, c.terms.reader)
 			} else if r.ErrorCode != kerr.None {
-				s.Err = fmt.Errorf("the source does not describe the settings of topic %s: %s", r.ResourceName, kerr.Name(r.ErrorCode))
+				s.Err = fmt.Errorf("%s does not describe the settings of topic %s: %s", c.terms.cluster, r.ResourceName, kerr.Name(r.ErrorCode))
 			}
 			for _, entry := range r.Configs {
 				if entry.Value != nil {
@@ -181,7 +181,7 @@ func (c *Cluster) CheckRead(m *Metadata, topics []string, done func(error)) {
 		}
 		for _, t := range resp.Responses {
 			if len(t.Partitions) > 0 && t.Partitions[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-				done(fmt.Errorf("the source denies Read on topic %s; grant it to the mirror's user", t.Topic))
+				done(fmt.Errorf("%s denies Read on topic %s; grant it to the %s's user", c.terms.cluster, t.Topic, c.terms.reader))
 				return
 			}
 		}

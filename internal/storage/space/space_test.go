@@ -12,7 +12,7 @@ import (
 
 func TestReserveScalesWithTheVolume(t *testing.T) {
 	for total, want := range map[int64]int64{64 << 20: 16 << 20, 256 << 20: 32 << 20, 10000 << 20: 100 << 20, 8 << 40: 1 << 30} {
-		if got := reserveOf(-1, total); got != want {
+		if got := ReserveOf(-1, total); got != want {
 			t.Errorf("the reserve of %d bytes is %d, want %d", total, got, want)
 		}
 	}

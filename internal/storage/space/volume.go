@@ -51,8 +51,8 @@ const (
 	reclaimInterval = 5 * time.Second
 )
 
-// reserveOf returns the reserve of a volume: by default 1% within bounds, and at most a quarter.
-func reserveOf(configured, total int64) int64 {
+// ReserveOf returns the reserve of a volume: by default 1% within bounds, and at most a quarter.
+func ReserveOf(configured, total int64) int64 {
 	if configured >= 0 {
 		return min(configured, unlimited)
 	}
@@ -120,13 +120,13 @@ func (v *Volume) HasRoomFor(n int64) bool {
 		return true
 	}
 	total, free, err := v.m.env.FS().Usage(v.dir)
-	return err != nil || total <= 0 || free-n > reserveOf(v.m.opts.Reserve, total)
+	return err != nil || total <= 0 || free-n > ReserveOf(v.m.opts.Reserve, total)
 }
 
 // IsFullAt reports whether producers cannot write, given the result of a statfs. An idle broker does not
 // measure its volumes, so Allows may not know yet.
 func (v *Volume) IsFullAt(total, free int64) bool {
-	return v != nil && (v.full.Load() || total > 0 && free < reserveOf(v.m.opts.Reserve, total))
+	return v != nil && (v.full.Load() || total > 0 && free < ReserveOf(v.m.opts.Reserve, total))
 }
 
 // Admit is Allows for an append. It also makes sure that the volume is measured again soon, since
@@ -173,7 +173,7 @@ func (v *Volume) checkLater() {
 func (v *Volume) measure() (free, reserve int64) {
 	before := v.written.Load()
 	total, free, err := v.m.env.FS().Usage(v.dir)
-	reserve = reserveOf(v.m.opts.Reserve, total)
+	reserve = ReserveOf(v.m.opts.Reserve, total)
 	if err != nil || total <= 0 {
 		free, reserve = unlimited, 0
 	}

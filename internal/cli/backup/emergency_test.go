@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/ottlatest"
+)
+
+const (
+	topicsLine = "ottla topics --bootstrap-server kafka-1:9092 "
+	verifyLine = "ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092 "
+)
+
+// advice returns the first group of a pattern in an output.
+func (s *site) advice(output, pattern string) string {
+	s.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(output)
+	if match == nil {
+		s.Fatalf("the output lacks %q:\n%s", pattern, output)
+	}
+	return match[1]
+}
+
+// eventually repeats a line until its output matches a pattern.
+func (s *site) eventually(line, pattern string) {
+	s.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+		if _, out := ottla(s.Context(), s.args(line)...); regexp.MustCompile(pattern).MatchString(out) {
+			return
+		} else if time.Now().After(deadline) {
+			s.Fatalf("%s lacks %q:\n%s", line, pattern, out)
+		}
+	}
+}
+
+func (s *site) commit(group string, offset int64) {
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("orders", 0, offset, -1)
+	must(s.T, s.admin.CommitAllOffsets(s.Context(), group, offsets))
+}
+
+func newSiteOfThree(t *testing.T) (_ *site, third *ottlatest.Node) {
+	t.Parallel()
+	s := &site{T: t, dir: t.TempDir(), cluster: ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.TLS(), ottlatest.Topic("orders", 1),
+		ottlatest.Setting("default.replication.factor", "3"), ottlatest.Setting("min.insync.replicas", "2"))}
+	s.client = newClient(t, s.cluster)
+	s.admin = kadm.NewClient(s.client)
+	s.words = []string{"kafka-1:9092", s.cluster.Brokers()[0].Addr() + " --command-config " + s.cluster.ClientFile(), "s3://backups/prod", "file://" + filepath.ToSlash(s.dir)}
+	s.produce("orders", "a=1", "b=1", "c=1")
+	s.commit("../billing\n", 2)
+	s.backUp()
+	return s, s.cluster.Brokers()[2]
+}
+
+const threeInSync = `Isr: \d+,\d+,\d+`
+
+// Each step follows from the output of the one before it.
+func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
+	s, third := newSiteOfThree(t)
+	s.run(topicsLine+"--delete --topic orders\n"+topicsLine+"--create --topic orders", 0)
+	s.client = newClient(t, s.cluster, kgo.MetadataMinAge(20*time.Millisecond))
+	s.produce("orders", "x=2")
+	s.backUp()
+	third.Stop()
+	const choice = `(--at \S+)  orders, .*, 3 offsets, \d+ bytes; then it was deleted`
+	line := restoreLine + "--topics orders "
+	at := s.advice(s.run(line, 1, "delete the topic", "1 offsets"), choice)
+	s.run(topicsLine+"--delete --topic orders", 0)
+	s.eventually(line+"--dry-run", "leaves out.*\n  "+choice)
+	s.backUp()
+	s.run(line, 1, at, "1 offsets")
+	out := s.run(line+at, 0, "only 2 brokers are running", "start each broker that is down")
+	s.expectOrders(s.cluster)
+	third.Start()
+	s.eventually(topicsLine+"--describe --topic orders", threeInSync)
+
+	retention := strings.ReplaceAll(s.advice(out, `(ottla backup apply-retention .*)`), "'", "")
+	s.run(retention+" --dry-run", 0, "Would set the retention of 1 topics")
+	s.run(retention, 0, "Set the retention of 1 topics")
+	s.eventually(topicsLine+"--describe --topic orders", `[ ,]retention.ms=604800000`)
+	s.eventually(retention, "has a retention already")
+}
+
+func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
+	s, third := newSiteOfThree(t)
+	third.Stop()
+	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: third.ID()}).RequestWith(t.Context(), s.client.SeedBrokers()[0])
+	if err != nil || resp.ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	line := restoreLine + "--rename orders=copy"
+	s.eventually(line+" --dry-run", "had 3 replicas, and gets 2")
+	out := s.run(line, 0)
+	third.Start()
+	s.run(s.advice(out, `run (ottla rebalance .* --execute)`)+" --bootstrap-server kafka-1:9092", 0)
+	s.eventually(topicsLine+"--describe --topic copy", threeInSync)
+}
+
+func TestATypoInTopicsDropsNothingUnnoticed(t *testing.T) {
+	s := newSite(t, ottlatest.Topic("prices", 1))
+	s.backUp()
+	s.run(runLine+" --once --topics ordrs\n"+runLine+" --exclude .*", 1, "no topic of the cluster matches")
+	s.run(verifyLine+"--max-age 1h", 0, "Read 1 checkpoints", "has 2 topics")
+	s.run(restoreLine+"--dry-run --rename orders=copy", 1, "--exclude")
+	s.run(restoreLine+"--dry-run --rename orders=copy --exclude prices", 0)
+
+	s.run(runLine+" --once --exclude prices", 0, "drops a topic")
+	s.run(restoreLine+"--dry-run --rename orders=copy", 0, "prices, backed up since", "excluded from the backup")
+	s.produce("orders", "d=1", "e=1")
+	s.run(verifyLine, 0, "now leaves out topic prices", "has 2 newer offsets")
+	s.run(verifyLine+"--max-age 1h", 1, "1 topics are not backed up")
+	s.run(verifyLine+"--max-age 1h --exclude prices", 0)
+	s.eventually(verifyLine+"--max-age 1ms --exclude prices", "(?s)not within --max-age.*problems: 1")
+	s.run("ottla backup expire --store s3://backups/prod --keep 0s --dry-run", 0, "older than --keep: prices")
+}
+
+func TestADryRunFindsWhatWouldStopTheRestore(t *testing.T) {
+	s := newSite(t, ottlatest.Allow("backup", "All", ottlatest.OnCluster()), ottlatest.Allow("backup", "Describe", ottlatest.OnTopic("*")),
+		ottlatest.Allow("backup", "AlterConfigs", ottlatest.OnTopic("granted")))
+	s.backUp()
+	text, err := os.ReadFile(s.cluster.ClientFile())
+	must(t, err)
+	login := filepath.Join(t.TempDir(), "client")
+	must(t, os.WriteFile(login, regexp.MustCompile(`username=.*;`).ReplaceAll(text, []byte(`username="backup" password="very-secret";`)), 0o600))
+	s.run(restoreLine+"--dry-run --rename orders=copy --command-config "+login, 1, "grant the user AlterConfigs")
+	s.run(restoreLine+"--rename orders=granted --command-config "+login, 0)
+
+	full := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Setting("ottla.log.disk.reserve.bytes", "1000000000000000"))
+	line := "ottla backup restore --dry-run --store s3://backups/prod --bootstrap-server " + full.BootstrapServers()
+	line += " " + s.advice(s.run(line, 1, "has 0 bytes above its disk reserve"), `(--accept \w+)`)
+	s.run(line, 0)
+	s.run(line+" --acls", 1, "no authorizer")
+	s.run(line+" --advertise 127.0.0.1:1", 1, "check --listen and --advertise")
+
+	must(t, os.RemoveAll(filepath.Join(s.dir, "data")))
+	s.run(line+" "+s.advice(s.run(line, 1, "orders-0, offsets 0 to 2", "is missing"), `(--accept \w+)`), 0, "Lost: orders-0")
+}
+
+func TestRestoreOfOffsetsOnly(t *testing.T) {
+	s := newSite(t)
+	setStart := func(offset int64) {
+		resp, err := (&kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
+		}}}).RequestWith(t.Context(), s.client)
+		if err != nil || resp.ErrorCode != 0 {
+			t.Fatal(resp, err)
+		}
+	}
+	setStart(1)
+	s.backUp()
+	s.commit("../billing\n", 3)
+	setStart(3)
+	line := restoreLine + "--offsets-only "
+	s.run(line, 1, "needs --groups")
+	s.run(line+"--groups .* --dry-run", 0, "offset 2 of orders-0", "Would set")
+	if offsets, err := s.admin.FetchOffsets(t.Context(), "../billing\n"); err != nil || offsets["orders"][0].At != 3 {
+		t.Fatalf("after the dry run, the group has %v with error %v", offsets, err)
+	}
+	s.words = append(s.words, "billing --at 2h", ".* --at "+s.lastTime("orders"))
+	s.run(s.block("Undo an offset reset", 0), 0, "Set the offsets of 2 groups")
+	s.expectOrders(s.cluster)
+	s.backUp()
+	s.run(line+"--groups workers --dry-run", 0, "offset 1 of orders-0")
+	s.run(topicsLine+"--delete --topic orders\n"+topicsLine+"--create --topic orders", 0)
+	s.eventually(line+"--groups .*", "which now ends at 0")
+}
+
+func TestAFencedRunHasItsOwnExitCode(t *testing.T) {
+	s := newSite(t)
+	ctx, stop := context.WithCancel(t.Context())
+	exited := make(chan string, 2)
+	for range 2 {
+		go func() {
+			code, out := ottla(ctx, s.args(runLine+" --fenced-exit-code 3")...)
+			exited <- fmt.Sprint(code, " ", out)
+		}()
+	}
+	fenced := <-exited
+	stop()
+	<-exited
+	s.advice(fenced, `(?s)^3 .*\d,\d{3}\] (ERROR Stopping the backup).*another backup writes`)
+}
