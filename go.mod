@@ -22,6 +22,7 @@ require (
 	github.com/KimMachineGun/automemlimit v1.0.1
 	github.com/aws/smithy-go/aws-http-auth v1.2.2
 	github.com/cockroachdb/datadriven v1.0.3
+	github.com/coreos/go-systemd/v22 v22.7.0
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/jcmturner/gofork v1.7.6
 	github.com/jcmturner/gokrb5/v8 v8.4.4

@@ -168,6 +168,7 @@ cli/command < cli/progress < cli/partition, cli/quorum;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
+NONE < cli/systemd < cli/serve;
 cli/admin < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
@@ -223,6 +224,7 @@ var dependencies = map[string]struct {
 	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
 	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
+	"github.com/coreos/go-systemd/v22":      {[]string{"cli/systemd"}, "readiness notifications, and detecting the journal"},
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/schollz/progressbar/v3":     {[]string{"cli/progress"}, "progress bars"},

@@ -29,7 +29,11 @@ func advised(err error, cfg *config.Node, settings settings) error {
 	if advice == "" {
 		return serverErrors(err)
 	}
-	return serverErrors(fmt.Errorf("%s. %s", strings.TrimSuffix(err.Error(), "."), advice))
+	message := serverErrors(fmt.Errorf("%s. %s", strings.TrimSuffix(err.Error(), "."), advice))
+	if errors.Is(err, format.ErrNotFormatted) || errors.Is(err, format.ErrOtherCluster) || isFileError(err, syscall.EACCES) {
+		return setupError{message}
+	}
+	return message
 }
 
 func advice(err error, cfg *config.Node, settings settings) string {
@@ -43,8 +47,8 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		if cfg.HasRole(config.RoleController) && len(cfg.QuorumVoters) == 0 {
 			choice = " --standalone"
 		}
-		return fmt.Sprintf("Format %s first: ottla storage format --config %s --cluster-id $(ottla storage random-uuid)%s",
-			strings.Join(cfg.LogDirs, ", "), settings.path, choice)
+		return fmt.Sprintf("Format %s first: %sottla storage format --config %s --cluster-id $(ottla storage random-uuid)%s",
+			strings.Join(cfg.LogDirs, ", "), asServiceUser(), settings.path, choice)
 	case errors.Is(err, format.ErrOtherCluster):
 		return "Remove the other cluster's directory from log.dirs"
 	case errors.Is(err, env.ErrLocked):

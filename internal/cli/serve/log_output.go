@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/cli/systemd"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/logging"
 )
@@ -18,10 +19,11 @@ import (
 // logOutputs are the destinations of a process's log: a standard stream and the files that
 // ottla.log.files names. The nodes of one process share them.
 type logOutputs struct {
-	stream *logging.Queue
-	level  slog.Level
-	files  map[string]*logFile
-	first  atomic.Pointer[slog.Logger] // reports dropped lines
+	stream    *logging.Queue
+	toJournal bool // the stream leads to systemd's journal
+	level     slog.Level
+	files     map[string]*logFile
+	first     atomic.Pointer[slog.Logger] // reports dropped lines
 }
 
 const (
@@ -32,7 +34,7 @@ const (
 )
 
 func newLogOutputs(stream io.Writer, level slog.Level) *logOutputs {
-	o := &logOutputs{level: level, files: map[string]*logFile{}}
+	o := &logOutputs{toJournal: systemd.IsJournal(stream), level: level, files: map[string]*logFile{}}
 	o.stream = o.queue(stream, "standard stream")
 	return o
 }
@@ -51,6 +53,9 @@ func (o *logOutputs) logger(cfg *config.Node) (*slog.Logger, error) {
 	}
 	r := &logRouter{json: cfg.String(logging.FormatKey) == "json"}
 	r.handlers = logging.ByLogger[slog.Handler]{logging.Root: o.handler(o.stream, r.json)}
+	if o.toJournal {
+		r.handlers[logging.Root] = systemd.Handler(o.stream, func(w io.Writer) slog.Handler { return o.handler(w, r.json) })
+	}
 	for name, path := range paths {
 		if o.files[path] == nil {
 			f := &logFile{path: path, fallback: o.stream}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/systemd"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
@@ -77,7 +78,9 @@ The web console listens on ottla.console.listener, and without a configuration o
 				fmt.Fprintf(s.Err, "USAGE: %s.sh server.properties [--override property=value]*\n", command.KafkaName(cmd))
 				return command.Exit(1)
 			}
-			return serve(cmd.Context(), s, command.Text(cmd, "log-level"), func() (settings, error) { return readSettings(cmd, args) })
+			s.Err = systemd.Errors(s.Err)
+			err := serve(cmd.Context(), s, command.Text(cmd, "log-level"), func() (settings, error) { return readSettings(cmd, args) })
+			return serviceExit(s, err)
 		},
 	}
 	f := cmd.Flags()
@@ -98,11 +101,11 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	defer surviveSignals(s.Out)()
 	settings, err := read()
 	if err != nil {
-		return serverErrors(err)
+		return setupError{serverErrors(err)}
 	}
 	cfg, err := config.Load(settings.path, settings.text, settings.more...)
 	if err != nil {
-		return serverErrors(rootCause(err))
+		return setupError{serverErrors(rootCause(err))}
 	}
 	var level slog.Level
 	if level.UnmarshalText([]byte(logLevel)) != nil {
@@ -200,10 +203,13 @@ func canonicalHostname() string {
 // runNode starts a node and shuts it down at the first signal. A second signal does not wait.
 func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onReady func()) error {
 	failed := make(chan error, 1) // to start, which is no fault once it was told to end
+	// The nodes of a quorum are started one after the other, so a start must not wait for the others.
+	systemd.Started("Loading logs and joining the cluster")
 	n.Start(func(err error) {
 		if err != nil {
 			failed <- err
 		} else {
+			systemd.Status("Running")
 			onReady()
 		}
 	})
@@ -216,6 +222,7 @@ func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onRead
 	case sig = <-signals:
 	}
 	slog.Info("Shutting down", "signal", sig.String())
+	systemd.Status("Shutting down")
 	done := make(chan struct{})
 	n.Shutdown(func() { close(done) })
 	if err := awaitShutdown(done, faults, signals); err != nil {
