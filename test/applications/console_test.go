@@ -95,6 +95,7 @@ func TestConsoleProducerFitsItsBatchesToTheTopic(t *testing.T) {
 		"a large batch":    {"262144", "--batch-size 1000000", numberedLines(0, 5000, 200)},
 		"a small limit":    {"2000", "", numberedLines(0, 300, 200)},
 		"not idempotent":   {"2000", "--request-required-acks 1", numberedLines(0, 300, 200)},
+		"no responses":     {"262144", "--request-required-acks 0", numberedLines(0, 20, 100_000) + numberedLines(0, 5000, 200)},
 		"above batch.size": {"262144", "", "a\n" + numberedLines(0, 20, 100_000) + "z\n"},
 		"a line of 5 MB":   {"6000000", "--command-property max.request.size=6000000", "a\n" + strings.Repeat("x", 5_000_000) + "\nz\n"},
 	} {
@@ -141,6 +142,19 @@ func TestConsoleProducerOutlastsARestart(t *testing.T) {
 	stdin.Close()
 	s.until("a second of retries", func() bool { return stderr.String() != "" })
 	s.cluster.Brokers()[0].Start()
+	<-exit
+	s.reads("--from-beginning", "first\n"+numberedLines(0, 100, 3))
+}
+
+func TestConsoleProducerOutlastsAKilledLeader(t *testing.T) {
+	s := newShell(t, ottlatest.Controllers(1), ottlatest.Brokers(3))
+	stdin, _, exit := s.startProducer("--sync --retry-backoff-ms 1")
+	fmt.Fprint(stdin, numberedLines(0, 50, 3))
+	s.cluster.Leader("t", 0).Kill()
+	go func() {
+		fmt.Fprint(stdin, numberedLines(50, 100, 3))
+		stdin.Close()
+	}()
 	<-exit
 	s.reads("--from-beginning", "first\n"+numberedLines(0, 100, 3))
 }

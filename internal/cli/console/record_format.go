@@ -63,7 +63,7 @@ func (f *recordFormat) write(w io.Writer, r *kgo.Record) error {
 		{f.timestamp, func() error { b.WriteString(timestampText(r)); return nil }},
 		{f.partition, func() error { fmt.Fprintf(&b, "Partition:%d", r.Partition); return nil }},
 		{f.offset, func() error { fmt.Fprintf(&b, "Offset:%d", r.Offset); return nil }},
-		{f.delivery, func() error { b.WriteString("Delivery:NOT_PRESENT"); return nil }},
+		{f.delivery, func() error { b.WriteString(deliveryText(r)); return nil }},
 		{f.epoch, func() error { b.WriteString("Epoch:NOT_PRESENT"); return nil }},
 		{f.headers, func() error { return f.writeHeaders(&b, r) }},
 		{f.key, func() error { return f.field(&b, f.keyText, r.Key) }},
@@ -130,4 +130,12 @@ func timestampText(r *kgo.Record) string {
 		return "LogAppendTime:" + strconv.FormatInt(r.Timestamp.UnixMilli(), 10)
 	}
 	return "NO_TIMESTAMP"
+}
+
+// deliveryText has a count only for the records of a share group.
+func deliveryText(r *kgo.Record) string {
+	if count := r.DeliveryCount(); count > 0 {
+		return fmt.Sprint("Delivery:", count)
+	}
+	return "Delivery:NOT_PRESENT"
 }

@@ -31,6 +31,9 @@ type sender struct {
 	small, large *kgo.Client // for chunks without and with a record above batch.size
 	batchBytes   int64
 	total, lost  int
+	// With acks=0, no response reports a batch that is too large, or orders the two clients. So the
+	// large client sends everything, one batch at a time.
+	unacknowledged bool
 
 	mu      sync.Mutex
 	attempt attempt
@@ -59,7 +62,7 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer) (*sen
 	if err != nil {
 		return nil, err
 	}
-	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size")}
+	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size"), unacknowledged: settings.Is("acks", "0")}
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1),
 		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s, admin.NewOutage(stderr)), kgo.WithLogger(s))
 	s.small, err = kgo.NewClient(slices.Concat(opts, admin.BatchLimit(s.batchBytes))...)
@@ -78,6 +81,9 @@ func (s *sender) close() {
 	s.small.Close()
 	s.large.Close()
 }
+
+// recordOverheadBytes is about what a batch adds for each further record.
+const recordOverheadBytes = 12
 
 // recordBytes is the size of the contents of records.
 func recordBytes(records ...*kgo.Record) (bytes int64) {
@@ -111,7 +117,11 @@ func (s *sender) deliver(chunk []*kgo.Record) {
 	if len(chunk) == 0 {
 		return
 	}
-	severalBatches := recordBytes(chunk...) > s.batchBytes
+	severalBatches := recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
+	if len(chunk) > 1 && severalBatches && s.unacknowledged {
+		s.deliverHalves(chunk)
+		return
+	}
 	var again []*kgo.Record
 	for i, err := range s.try(chunk) {
 		tooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
@@ -123,14 +133,22 @@ func (s *sender) deliver(chunk []*kgo.Record) {
 			s.reportLost(chunk[i], err)
 		}
 	}
-	s.deliver(again[:len(again)/2])
-	s.deliver(again[len(again)/2:])
+	s.deliverHalves(again)
+}
+
+func (s *sender) deliverHalves(chunk []*kgo.Record) {
+	s.deliver(chunk[:len(chunk)/2])
+	s.deliver(chunk[len(chunk)/2:])
+}
+
+func (s *sender) hasLargeRecord(chunk []*kgo.Record) bool {
+	return slices.ContainsFunc(chunk, func(r *kgo.Record) bool { return recordBytes(r)+admin.BatchOverheadBytes > s.batchBytes })
 }
 
 // try produces records once, and returns the result of each.
 func (s *sender) try(chunk []*kgo.Record) []error {
 	client := s.small
-	if slices.ContainsFunc(chunk, func(r *kgo.Record) bool { return recordBytes(r)+admin.BatchOverheadBytes > s.batchBytes }) {
+	if s.unacknowledged || s.hasLargeRecord(chunk) {
 		client = s.large
 	}
 	ctx, fail := context.WithCancelCause(context.Background())

@@ -61,5 +61,8 @@ func decodeAsJSON(message protocol.Message, data []byte, version int16) ([]byte,
 	if err := message.Decode(wire.NewDecoder(data), version); err != nil {
 		return nil, fmt.Errorf("decode a coordinator record: %w", err)
 	}
+	if transaction, ok := message.(*protocol.TransactionLogValue); ok {
+		return transactionJSON(transaction, version)
+	}
 	return messageJSON(message, version)
 }

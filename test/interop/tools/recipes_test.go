@@ -44,7 +44,7 @@ var recipes = []struct {
 	{"large-file", []string{configure + "max.message.bytes=262144", produce + "<file"}},
 	{"small-limit", []string{configure + "max.message.bytes=5000", produce + "<wide"}},
 	{"large-line", []string{configure + "max.message.bytes=6000000", produce + "<large", produce + property + "max.request.size=6000000 <large"}},
-	{"refused-line", []string{produce + property + "max.request.size=6000000 <large"}},
+	{"refused-line", []string{produce + property + "max.request.size=6000000 <tail"}},
 	{"resume", []string{fill, "=" + member + "--from-beginning --max-messages 40", "=" + member + "--max-messages 10"}},
 	{"peek", []string{fill, "=" + member + "--from-beginning --max-messages 40 " + property + "enable.auto.commit=false"}},
 	{"client-file", []string{fill, "=" + consume + "--max-messages 7 --command-config $FILE <consumer"}},
@@ -89,6 +89,7 @@ var recipeInputs = map[string]string{
 	"keyed":    repeatLine(20, "k%[1]d\tv%[1]d"),
 	"headers":  "a:1,b:2\tk\tv\nc:\t\t\n",
 	"large":    "a\n" + strings.Repeat("x", 5_000_000) + "\nz\n",
+	"tail":     "a\n" + strings.Repeat("x", 2_000_000),
 	"consumer": "group.id=$N\nauto.offset.reset = earliest \nmax.poll.records=3\n",
 	"deletion": `{"version":1,"partitions":[{"topic":"$N","partition":0,"offset":50}]}`,
 }
@@ -151,6 +152,21 @@ func TestRecipes(t *testing.T) {
 		})
 	}
 	t.Run("formatters", func(t *testing.T) { compareFormatters(t, kafka, node.Bootstrap) })
+}
+
+func TestConsoleConsumerJoinsAGroupOfLibrdkafka(t *testing.T) {
+	node := servertest.New(t)
+	node.Format(t)
+	node.Start(t)
+	for _, topic := range []string{"theirs", "ours"} {
+		servertest.Run(t, "record-of-"+topic, "kcat", "-P", "-b", node.Bootstrap, "-t", topic)
+	}
+	application := servertest.LaunchProgram(t, "kcat", "-u", "-b", node.Bootstrap, "-X", "auto.offset.reset=earliest", "-G", "app", "theirs")
+	application.WaitFor(t, "record-of-theirs")
+	const command = "console-consumer --topic ours --group app --from-beginning --max-messages 1 --bootstrap-server "
+	if got := ottlasTools(t, "", strings.Fields(command+node.Bootstrap)); got.Out != "record-of-ours\n" {
+		t.Errorf("got %+v", got)
+	}
 }
 
 // compareFormatters prints what the recipes have left in the internal topics.
