@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/env"
@@ -23,6 +24,11 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	t.Cleanup(func() {
 		c.Close()
 		c.removeData()
+		if c.inBubble {
+			// A closed client may still sleep in a backoff, as Sarama does. The clock stops when the
+			// test ends, so synctest would report that goroutine as deadlocked.
+			time.Sleep(time.Minute)
+		}
 	})
 	c.check(c.start(t.Output(), opts))
 	return c

@@ -2,7 +2,7 @@
 // test treat it as a separate process: freeze it (SIGSTOP), cut it off from the network, or kill it
 // (SIGKILL).
 //
-// Called by ottlatest. It wraps env/real, so clocks, files and sockets are real.
+// Called by ottlatest. It wraps env/real, whose clock, files and connections it uses.
 //
 // Never interrupts a running function: a frozen node blocks at its next event or file access. A
 // killed node's writes are kept, as the page cache outlives a process.
