@@ -88,7 +88,8 @@ func connectSarama(t *testing.T, c *ottlatest.Cluster) application {
 	config.Net.Proxy.Dialer = saramaDialer{c}
 	config.Producer.Return.Successes = true
 	config.Producer.RequiredAcks = sarama.WaitForAll
-	producer, err := sarama.NewSyncProducer(c.Addrs(), config)
+	// A SyncProducer would reuse channels from other bubbles, which is a fatal error.
+	producer, err := sarama.NewAsyncProducer(c.Addrs(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,8 +106,13 @@ func connectSarama(t *testing.T, c *ottlatest.Cluster) application {
 	t.Cleanup(func() { partition.Close() })
 	return application{
 		write: func(value string) error {
-			_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: "orders", Value: sarama.StringEncoder(value)})
-			return err
+			producer.Input() <- &sarama.ProducerMessage{Topic: "orders", Value: sarama.StringEncoder(value)}
+			select {
+			case <-producer.Successes():
+				return nil
+			case err := <-producer.Errors():
+				return err
+			}
 		},
 		read: func() (string, error) { return string((<-partition.Messages()).Value), nil },
 	}
