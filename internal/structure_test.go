@@ -216,7 +216,7 @@ var dependencies = map[string]struct {
 	by  []string
 	why string
 }{
-	"github.com/klauspost/compress":         {[]string{"record"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
+	"github.com/klauspost/compress":         {[]string{"record", "backup/archive"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
 	"github.com/pierrec/lz4/v4":             {[]string{"record"}, "lz4 frames"},
 	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
 	"golang.org/x/text":                     {[]string{"config", "security/certs", "security/principal"}, "case mapping, normalization and UTF-8 repair as Java has them"},

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 const (
@@ -100,18 +101,6 @@ func decode(object []byte, number int64) (*Checkpoint, error) {
 	return inflate(object, func(text []byte) (*Checkpoint, error) { return parse(text, number) })
 }
 
-// decodeExtents leaves the state out, whose parsing would take most of a restore's CPU time. Encode writes
-// the fields in a fixed order, and no JSON string has a bare quote. Any other layout is parsed whole.
-func decodeExtents(object []byte, number int64) (*Checkpoint, error) {
-	return inflate(object, func(text []byte) (*Checkpoint, error) {
-		state, objects := bytes.Index(text, []byte(`,"state":{`)), bytes.LastIndex(text, []byte(`,"objects":[{"key":`))
-		if 0 < state && state < objects {
-			text = append(text[:state], text[objects:]...)
-		}
-		return parse(text, number)
-	})
-}
-
 // inflater is reused, since a restore reads thousands of checkpoints in a second.
 type inflater struct {
 	reader gzip.Reader
@@ -145,15 +134,22 @@ func parse(text []byte, number int64) (*Checkpoint, error) {
 	case c.Version < Version || c.Number != number || c.Base < 1 || c.Base > number:
 		return nil, fmt.Errorf("it is not checkpoint %d", number)
 	}
+	if err := c.checkObjects(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *Checkpoint) checkObjects() error {
 	for _, o := range c.Objects {
-		if n, ok := DataNumber(o.Key); !ok || n != number {
-			return nil, fmt.Errorf("it names the object %.80q", o.Key)
+		if n, ok := DataNumber(o.Key); !ok || n != c.Number {
+			return fmt.Errorf("it names the object %.80q", o.Key)
 		}
 		for _, e := range o.Extents {
 			if e.From >= e.To || e.Bytes <= 0 || e.Bytes > MaxExtentBytes {
-				return nil, fmt.Errorf("it has an impossible extent in %s", o.Key)
+				return fmt.Errorf("it has an impossible extent in %s", o.Key)
 			}
 		}
 	}
-	return c, nil
+	return nil
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -53,7 +54,8 @@ func TestIndexYieldsEachOffsetOnce(t *testing.T) {
 
 func TestNoNameConfusesTheDecodingOfExtents(t *testing.T) {
 	const lookalike = `,"state":{},"objects":[{"key":"x"}]}`
-	for _, objects := range [][]Object{nil, {{DataKey(1, Owner(1), 1), []Extent{{Copy: 1, To: 1, Bytes: 1}}}}} {
+	object := Object{DataKey(1, Owner(1), 1), []Extent{{1, 2, 3, 4, 5}, {math.MaxUint64, 0, math.MaxInt64, MaxExtentBytes, math.MaxUint32}}}
+	for _, objects := range [][]Object{nil, {object}, {object, object}} {
 		c := &Checkpoint{
 			Header: Header{Version: Version, Number: 1, Base: 1, ClusterID: lookalike}, Objects: objects,
 			State: State{Groups: Table[Group]{"a": {}, "objects": {}, "state": {}, lookalike: {}}},

@@ -244,7 +244,7 @@ func (r *reader) onListing(l *listing, c *archive.Checkpoint, err error) {
 
 // download queues the listing's next pieces that continue their partitions, as far as one request reads them.
 func (r *reader) download(l *listing) {
-	d := new(download)
+	d := &download{chunk: l.pieces[:0]} // reuses the part of the listing that it has passed
 	for ; len(l.pieces) > 0 && d.chunk.Takes(l.pieces[0]); l.pieces = l.pieces[1:] {
 		piece := l.pieces[0]
 		if p := r.byCopy[piece.Copy]; p.isActive && piece.From <= p.next && p.next < piece.To {

@@ -32,7 +32,7 @@ func explain(f api.Finding) string {
 func waitingFor(p api.Progress) (causes []string) {
 	for _, f := range p.Blocking {
 		if f.Kind == api.KindOffsets {
-			causes = append(causes, explain(f)+", or go on without them with --accept offsets")
+			causes = append(causes, explain(f)+", or go on without the group offsets with --accept offsets")
 		} else {
 			causes = append(causes, explain(f))
 		}

@@ -192,3 +192,9 @@ func TestAFencedRunHasItsOwnExitCode(t *testing.T) {
 	<-exited
 	s.advice(fenced, `(?s)^3 .*\d,\d{3}\] (ERROR Stopping the backup).*another backup writes`)
 }
+
+func TestAnEmptyEndpointIsNamed(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "store")
+	must(t, os.WriteFile(file, []byte("s3.endpoint.url=\n"), 0o600))
+	(&site{T: t}).run("ottla backup expire --store file:///absent --store-config "+file, 1, "s3.endpoint.url is empty")
+}

@@ -201,7 +201,8 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 		if t.Name != name {
 			name += " as " + t.Name
 		}
-		if s.printf("Topic %s: %d partitions, %d offsets, %s.", name, t.Partitions, t.Offsets, archive.FormatSize(t.Bytes)); t.Lacks != "" {
+		s.printf("Topic %s: %d partitions, %d offsets, %s.", name, t.Partitions, t.Offsets, archive.FormatSize(t.Bytes))
+		if t.Lacks != "" {
 			s.printf("  It is incomplete, and its transactions may be torn: %s.", t.Lacks)
 		}
 	}
