@@ -92,7 +92,6 @@ image, tiered/catalog < tiered/metalog;
 tiered/reader, tiered/metalog < tiered;
 
 # partitions, and the coordinators over them, which get their log as an interface
-budget < replica/pacing < replica;
 env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;

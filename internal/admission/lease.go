@@ -131,11 +131,6 @@ func (l *Lease) ReleaseFrame(size int) {
 	if l.a == nil {
 		return
 	}
-	if l.parked > 0 {
-		l.parked -= int64(size)
-		l.a.m.parked.Add(-int64(size))
-		return
-	}
 	for _, from := range [...]lane{largeFrames, produceFrames, decodedProduce} {
 		if l.held[from] > 0 {
 			l.refund(from, int64(size))

@@ -35,7 +35,7 @@ import (
 //     before v7
 //  3. INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic
 //  4. POLICY_VIOLATION for a mirror topic; NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
-//  5. NOT_ENOUGH_REPLICAS with acks=all; it or REQUEST_TIMED_OUT if the request has waited too long (see pace)
+//  5. NOT_ENOUGH_REPLICAS with acks=all
 //  6. the batch: MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP,
 //     UNKNOWN_SERVER_ERROR
 //  7. the producer: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE
@@ -71,7 +71,11 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 		}
 	}
 	appendOp.OnAppended = c.onAppended
-	c.pace(appendOp)
+	if id := req.TransactionalId; id != nil {
+		b.appendTransactional(ctx, *id, appendOp, c.done)
+	} else {
+		b.replicas.Append(appendOp, c.done)
+	}
 }
 
 // produceCall is the state of one Produce request. It is pooled.
@@ -83,7 +87,7 @@ type produceCall struct {
 	resp    protocol.ProduceResponse
 	// The methods finish and releaseRecords, bound once to avoid allocations per request.
 	done       func(*replica.Append)
-	onAppended func()
+	onAppended func(hasSlowFollower bool)
 
 	seen      map[partitionKey]struct{} // scratch space for hasRepeats
 	malformed map[partitionKey]error    // the errors of malformed entries for repeated partitions; see mergeRepeated
@@ -200,6 +204,19 @@ func (c *produceCall) checkedPartition(topic string, p *protocol.ProduceRequestP
 		err = partition.CheckWritable() // before a transaction enlists the partition
 	}
 	return partition, err
+}
+
+// releaseRecords frees the request's memory before it waits for an fsync or for followers.
+func (c *produceCall) releaseRecords(hasSlowFollower bool) {
+	if c.ctx.Flow == nil {
+		return
+	}
+	for _, t := range c.req.TopicData {
+		for i := range t.PartitionData {
+			t.PartitionData[i].Records = nil
+		}
+	}
+	c.ctx.Flow.Appended(hasSlowFollower)
 }
 
 // finish responds with the results of the append, whose entries are in the order of the request.

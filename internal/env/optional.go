@@ -40,8 +40,8 @@ func ExpiryTime(e Env) time.Time {
 // ReceiveBuffer is an accepted Conn that can see and limit what waits in its kernel.
 type ReceiveBuffer interface {
 	// Arrived returns how many bytes have reached this machine since the connection opened, read or not.
-	// Each frame counts with its length prefix. If the buffer is full, more may wait at the peer.
-	Arrived() (bytes int64, isFull bool)
+	// Each frame counts with its length prefix.
+	Arrived() int64
 	// LimitReceiveBuffer keeps the kernel from buffering more than bytes, and 0 lifts the limit. Bytes
 	// that have arrived stay. It has no effect on a buffer of a configured size.
 	LimitReceiveBuffer(bytes int64)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/storage"
 )
@@ -28,12 +27,13 @@ type Append struct {
 	Options AppendOptions
 	Entries []AppendEntry
 	// OnAppended, if set, is called when the entries' Records are no longer needed, before any wait.
-	OnAppended func()
+	// hasSlowFollower says that the append will wait for a follower that is behind; see slowLag.
+	OnAppended func(hasSlowFollower bool)
 
 	m                 *Manager
 	done              func(*Append)
 	waiter            purgatory.Waiter
-	paced             pacing.Write   // empty unless Admit was called
+	hasSlowFollower   bool           // see OnAppended
 	pendingFlushes    []Log          // the logs that must be fsynced before the response
 	pendingEntries    []*AppendEntry // the entry for each of those logs
 	incompleteEntries int            // the number of entries that still wait for the high watermark
@@ -70,7 +70,7 @@ func (m *Manager) NewAppend() *Append {
 
 // Release returns a to the pool.
 func (a *Append) Release() {
-	a.finishPacing()
+	a.hasSlowFollower = false
 	clear(a.Entries)
 	a.Entries = a.Entries[:0]
 	a.Acks, a.Timeout, a.Options, a.OnAppended = 0, 0, AppendOptions{}, nil
@@ -101,7 +101,7 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		e.Records = nil
 	}
 	if a.OnAppended != nil {
-		a.OnAppended()
+		a.OnAppended(a.hasSlowFollower)
 	}
 	if len(a.pendingFlushes) > 0 {
 		a.flushInBackground(slices.Clone(appended))
@@ -118,9 +118,7 @@ func (a *Append) finish() {
 		if e.complete = e.Err != nil; !e.complete {
 			e.complete, e.Err = a.check(e)
 		}
-		if e.complete {
-			a.m.Pacer.CompletePart(&a.paced, i)
-		} else {
+		if !e.complete {
 			a.incompleteEntries++
 			e.Partition.awaitedTo.Store(e.Partition.appendedTo.Load()) // a handover makes AcksLeader wait too
 		}
@@ -165,7 +163,6 @@ func (a *Append) TryComplete(i int) bool {
 	}
 	e.complete, e.Err = a.check(e)
 	if e.complete {
-		a.m.Pacer.CompletePart(&a.paced, i)
 		a.incompleteEntries--
 	}
 	return a.incompleteEntries == 0
@@ -176,9 +173,6 @@ func (a *Append) OnComplete(timedOut bool) {
 	for i := range a.Entries {
 		if e := &a.Entries[i]; timedOut && !e.complete {
 			e.Err = kerr.RequestTimedOut
-			if log := e.Partition.Log(); log != nil {
-				a.paced.TimeOutPart(i, log, e.Info.LastOffset+1)
-			}
 		}
 	}
 	a.done(a)
@@ -205,6 +199,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	case a.Acks == AcksAll && len(p.state.ISR) < p.effectiveMinISR():
 		p.reject(e, kerr.NotEnoughReplicas)
 		return
+	}
+	if a.Acks == AcksAll && len(p.followersBehind(p.m.slowLag())) > 0 {
+		a.hasSlowFollower = true
 	}
 	options := a.Options
 	options.Verification, options.DeferFlush = e.Verification, true

@@ -86,7 +86,6 @@ func (p *Partition) configure(settings config.Topic) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if p.isLeader {
-		p.updatePacing()
 		p.advanceHighWatermark()
 	}
 }

@@ -29,7 +29,7 @@
 // The five steps hold without them. Each has a page in docs/design.
 //
 //   - Streaming sends records before the follower asks: stream*.go and package flow.
-//   - Pacing slows acks=all producers down to the speed of their followers: admit.go, lag.go, straggler.go and package pacing.
+//   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
 //   - Self-healing handles missed deletions, damage and full disks: compaction_*.go, recopy.go,
 //     damage.go, full_follower.go, refusal.go and package repair.

@@ -108,9 +108,6 @@ func (p *Partition) updateFollower(id int32, brokerEpoch int64, part *FetchPart,
 	case offset >= f.lastFetchLeaderEnd: // it now has all that the leader had at its previous fetch
 		f.lastCaughtUp = max(f.lastCaughtUp, f.lastFetch)
 	}
-	if f.inISR { // outside the ISR, the high watermark would wait for a follower that is seconds behind
-		f.lastCaughtUp = max(f.lastCaughtUp, f.ends.reach(offset, leaderEnd, now, p.m.cfg.ReplicaLagMax))
-	}
 	endMoved, startMoved := f.logEnd != offset, f.logStart != logStart
 	f.brokerEpoch, f.logEnd, f.logStart = brokerEpoch, offset, logStart
 	// A stream confirms many times per round trip, so its target stays while the records up to it are in flight.

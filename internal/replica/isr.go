@@ -80,9 +80,9 @@ func (m *Manager) registeredBrokerEpoch(id int32) int64 {
 }
 
 // maybeShrink proposes an ISR without the followers that have not caught up for
-// replica.lag.time.max.ms, and without a straggler (straggler.go). It notes them in check.
-func (p *Partition) maybeShrink(now time.Duration, check *isrCheck) {
-	if p.proposeShrink(now, check) {
+// replica.lag.time.max.ms. It notes them in removals.
+func (p *Partition) maybeShrink(now time.Duration, removals isrRemovals) {
+	if p.proposeShrink(now, removals) {
 		// The high watermark also waits for caught-up followers outside the ISR. One of those may
 		// have fallen behind by now, which lets the high watermark advance.
 		p.advanceAndWake()
@@ -92,7 +92,7 @@ func (p *Partition) maybeShrink(now time.Duration, check *isrCheck) {
 // proposeShrink does the part of maybeShrink that needs the locks. It proposes nothing while
 // another change is pending. Its result does not say whether it proposed a change, but whether this
 // broker leads and has followers.
-func (p *Partition) proposeShrink(now time.Duration, check *isrCheck) (leadsFollowers bool) {
+func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) (leadsFollowers bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if !p.isLeader || p.deleted {
@@ -108,11 +108,11 @@ func (p *Partition) proposeShrink(now time.Duration, check *isrCheck) (leadsFoll
 	for i := range p.followers {
 		if f := &p.followers[i]; f.inISR && !f.isCaughtUp(end, now, p.m.cfg.ReplicaLagMax) {
 			isr = slices.DeleteFunc(isr, func(id int32) bool { return id == f.id })
-			check.lagging[f.id] = append(check.lagging[f.id], p.Name())
+			removals[f.id] = append(removals[f.id], p.Name())
 			p.logLaggingFollower(f, end)
 		}
 	}
-	if isr = p.withoutStraggler(isr, check.slow, now, check.straggling); len(isr) < len(p.state.ISR) {
+	if len(isr) < len(p.state.ISR) {
 		p.propose(&pendingChange{isr: isr, joining: NoLeader})
 	}
 	return len(p.followers) > 0
@@ -198,7 +198,6 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 	}
 	p.followersMu.Unlock()
 	if accepted {
-		p.updatePacing()
 		p.advanceHighWatermark()
 	}
 	p.mu.Unlock()

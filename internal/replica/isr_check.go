@@ -43,21 +43,11 @@ func (m *Manager) shrinkLagging() {
 		return
 	}
 	now := m.env.Monotonic()
-	check := &isrCheck{slow: slowFollowers{}, lagging: isrRemovals{}, straggling: isrRemovals{}}
-	for _, p := range partitions {
-		check.slow.note(p, now)
-	}
-	m.warnOfSlowFollowers(check.slow, now)
+	m.warnOfSlowFollowers(partitions, now)
+	removals := isrRemovals{}
 	for _, p := range partitions {
 		p.lagging.Store(false)
-		p.maybeShrink(now, check)
+		p.maybeShrink(now, removals)
 	}
-	check.lagging.log(m.env.Logger(), fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", m.cfg.ReplicaLagMax))
-	check.straggling.log(m.env.Logger(), "acks=all writes are refused because it alone is too slow; check its link and its disk")
-}
-
-// isrCheck is the state of one ISR check.
-type isrCheck struct {
-	slow                slowFollowers
-	lagging, straggling isrRemovals // the followers that leave, by their reason
+	removals.log(m.env.Logger(), fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", m.cfg.ReplicaLagMax))
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/mover"
-	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 	"github.com/ottla-io/ottla/internal/striped"
@@ -146,7 +145,6 @@ type Manager struct {
 	logs      Logs
 	purgatory purgatory.Purgatory
 	Sessions  *Sessions
-	Pacer     *pacing.Pacer
 	Traffic   Traffic
 	peers     Peers
 	throttles throttles
@@ -204,7 +202,6 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)
 	m.movers = make([]*mover.Mover, max(cfg.Movers, 1))
-	m.Pacer = pacing.New(e, cfg.ReplicaLagMax)
 	m.throttles = newThrottles(e, &cfg)
 	logs.OnRetention(func(tp TopicPartition) {
 		if p, err := m.Partition(tp); err == nil {

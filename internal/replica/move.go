@@ -185,7 +185,6 @@ func (p *movingReplica) Replace(check *logcopy.Check, limit int) (replaced bool,
 	log, err := p.m.logs.Replace(p.Name())
 	p.log, p.future = log, nil
 	p.isLeader = p.isLeader && log != nil
-	p.updatePacing()
 	if p.isLeader && log.LatestEpoch() < p.state.LeaderEpoch { // an epoch without records is not copied
 		err = cmp.Or(err, log.AssignEpochStart(p.state.LeaderEpoch, log.EndOffset()))
 	}

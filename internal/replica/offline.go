@@ -100,7 +100,6 @@ func (p *Partition) isOfflineOn(broker int32) bool {
 func (p *Partition) goOffline() {
 	p.mu.Lock()
 	p.log, p.isLeader = nil, false
-	p.updatePacing()
 	p.followersMu.Lock()
 	p.followers, p.pendingISR = nil, nil
 	p.followersMu.Unlock()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
-	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -56,20 +55,17 @@ type Partition struct {
 	deleted          bool  // the replica was deleted, or the Manager was closed
 	epochStartOffset int64 // the log end offset when this broker became leader in the current epoch
 
-	// followersMu guards followers, pendingISR, overload and deletedBelow, and orders the updates of the high watermark.
+	// followersMu guards followers, pendingISR and deletedBelow, and orders the updates of the high watermark.
 	// While this broker leads, the high watermark never decreases, and it is at most the log end
 	// offset of every replica in the ISR.
 	followersMu sync.Mutex
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
-	overload    *overload      // nil unless the pacer has refused a write
 	// deletedBelow is the highest low watermark that a client may have been told. It does not follow the
 	// log start offset, which a follower might never reach while records are deleted all the time.
 	deletedBelow int64
 
 	gate ackgate.Gate
-
-	paced pacing.Partition
 
 	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
@@ -116,14 +112,13 @@ type follower struct {
 	// lastFetchLeaderEnd is the leader's log end offset at lastFetch. A follower that reaches this
 	// offset was caught up as of that time.
 	lastFetchLeaderEnd int64
-	ends               logEnds // earlier ones, while it is in the ISR
 	// entry is this partition's entry in the follower's fetch session, or nil.
 	entry    *sessionPartition
 	refusals refusals
 	// sentOffset is the last fetch offset below the high watermark for which the follower got records,
 	// and timesSent counts those responses; see checkResend.
 	sentOffset, timesSent int64
-	mayJoinAt             time.Duration // it stays outside the ISR until this monotonic time; see releaseFollower and withoutStraggler
+	mayJoinAt             time.Duration // it stays outside the ISR until this monotonic time; see releaseFollower
 }
 
 // Name returns the partition's topic and index.
@@ -231,7 +226,6 @@ func (p *Partition) enterState(s State, newEpoch bool) {
 	p.state = s
 	p.trackAbsences()
 	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil
-	p.updatePacing()
 	if p.isLeader {
 		if newEpoch {
 			p.epochStartOffset = p.log.EndOffset()
@@ -290,7 +284,7 @@ func (p *Partition) resetFollowers(newEpoch, newPartitionEpoch bool) {
 		f.joining = f.joining && !newPartitionEpoch
 		if newEpoch {
 			f.lastFetchLeaderEnd = p.epochStartOffset
-			f.lastFetch, f.ends = 0, nil
+			f.lastFetch = 0
 			f.lastCaughtUp = 0
 			if f.inISR {
 				f.lastFetch, f.lastCaughtUp = now, now
@@ -318,7 +312,6 @@ func (p *Partition) hasFollower(id int32) bool {
 func (p *Partition) stop() {
 	p.mu.Lock()
 	p.deleted, p.isLeader = true, false
-	p.updatePacing()
 	p.gate.Follow() // an append that has left mu may not have passed the gate yet
 	if r := p.recopy.Load(); r != nil {
 		_ = r.old.CloseFiles() // it has only been read

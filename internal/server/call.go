@@ -32,17 +32,16 @@ type call struct {
 	release func()
 	onSent  func() // the method done, bound once to avoid an allocation per request
 
-	began        time.Duration // monotonic time of arrival
-	hasTimeQuota bool          // the request counts toward the client's request time quota
-	waited       time.Duration // in the sockets; see unread
-	produceDelay time.Duration // the throttle time for its bytes, once isCharged is set
-	isCharged    bool
-	holds        bool      // see Hold
-	isPush       bool      // the call has no request; see connection.Push
-	state        callState // guarded by conn.mu
-	next         *call     // the next call on the same connection
-	size         int       // the request's size in bytes
-	pooled       exchange  // returned to its pool at the end; nil if the call is not reused
+	began           time.Duration // monotonic time of arrival
+	hasTimeQuota    bool          // the request counts toward the client's request time quota
+	produceDelay    time.Duration // the throttle time for its bytes, once isCharged is set
+	isCharged       bool
+	followsSlowCall bool      // see connection.hasSlowResponses
+	isPush          bool      // the call has no request; see connection.Push
+	state           callState // guarded by conn.mu
+	next            *call     // the next call on the same connection
+	size            int       // the request's size in bytes
+	pooled          exchange  // returned to its pool at the end; nil if the call is not reused
 }
 
 type callState int8

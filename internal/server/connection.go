@@ -47,12 +47,11 @@ type connection struct {
 	callsInFlight                 int           // the calls whose responses are not fully written
 	bytesInFlight                 int           // the size of their requests
 	answered                      budget.Recent // the size of the requests that have ended; see window
-	held                          bool          // reading is paused by call.Hold
-	refusal                       string        // why reading has ended; see call.Refuse
+	lastProduceTime               time.Duration // from the arrival of the last Produce request that has ended to its end
+	isDraining                    bool          // the window is 0 until no call is in flight; see drain
 	paused                        bool          // reading is paused because too many calls are in flight
 	mutedUntil                    time.Duration // the end of the throttle time, or 0
 	unmuteTimer                   env.Timer
-	convoy                        convoy
 	lastClient                    quota.Client // see setClient; written only by the goroutine that reads the connection
 	closing                       bool         // responses are dropped from now on
 	closed                        bool         // the method Closed has been called
@@ -66,7 +65,7 @@ func (conn *connection) Opened(env.Conn) {}
 
 // Message implements env.Handler. It decodes a request and runs its handler.
 func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
-	waited, shouldWatch := conn.unread.consume(len(b.B), conn.server.env)
+	shouldWatch := conn.unread.consume(len(b.B))
 	if conn.login.state == exchangingSASL && conn.login.headerless {
 		conn.headerlessMessage(b)
 		return
@@ -99,7 +98,6 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		conn.watchUnread()
 	}
 	x := a.newCall()
-	x.base().waited = waited
 	if !conn.begin(x.base(), a, h, b) {
 		x.base().finish(callSilent)
 		return
@@ -144,6 +142,7 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a
 	}
+	c.followsSlowCall = conn.hasSlowResponses(c.began)
 	conn.enqueue(c)
 	conn.mu.Unlock()
 	return c.lease.Begin(conn.account, h.key, c.size)
@@ -200,7 +199,8 @@ func (conn *connection) saveSoftware(x exchange) {
 	}
 }
 
-// onResponse marks a call as complete.
+// onResponse marks a call as complete. It sends the responses in request order, up to the first call
+// whose handler is still running.
 func (conn *connection) onResponse(c *call, state callState) {
 	var withoutResponse []*call
 	conn.mu.Lock()
@@ -212,13 +212,7 @@ func (conn *connection) onResponse(c *call, state callState) {
 	if conn.closed { // Closed has emptied the list, so the loop below does not see c
 		withoutResponse = append(withoutResponse, c)
 	}
-	conn.sendResponsesAndUnlock(withoutResponse)
-}
-
-// sendResponsesAndUnlock sends the responses in request order, up to the first call whose handler is still
-// running. It releases mu, and then ends the calls that have no response.
-func (conn *connection) sendResponsesAndUnlock(withoutResponse []*call) {
-	for conn.first != nil && conn.first.state != callHandling && conn.mayRespond(conn.first) {
+	for conn.first != nil && conn.first.state != callHandling {
 		c := conn.first
 		conn.first = c.next
 		if conn.first == nil {
@@ -245,6 +239,12 @@ func (conn *connection) onWritten(c *call, now time.Duration) {
 	conn.callsInFlight--
 	conn.bytesInFlight -= c.size
 	conn.answered.Add(now, int64(c.size))
+	if c.api.key == protocol.KeyProduce {
+		conn.lastProduceTime = now - c.began
+	}
+	if conn.callsInFlight == 0 {
+		conn.isDraining = false
+	}
 	opts := &conn.server.opts
 	resume := conn.paused && conn.callsInFlight <= opts.MaxInFlight/2 && conn.bytesInFlight <= conn.window(now)/2 &&
 		(conn.callsInFlight == 0 || !conn.account.Short())
@@ -252,9 +252,6 @@ func (conn *connection) onWritten(c *call, now time.Duration) {
 	if resume && !shouldClose {
 		conn.paused = false
 		conn.resume()
-	}
-	if conn.refusal != "" && conn.callsInFlight == 0 {
-		conn.closeAfterRefusal(conn.refusal)
 	}
 	conn.mu.Unlock()
 	if shouldClose {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -12,47 +11,49 @@ import (
 // docs/design/backpressure.md has the queues before and after this one.
 
 const (
-	// A connection may have as many bytes in progress as were answered in the last one to two windowPeriods,
-	// and at least minWindowBytes. Where responses are slow, it thus has one large request, as in Kafka.
+	// A connection may have as many bytes in progress as got a response in the last one to two
+	// windowPeriods, and at least minWindowBytes.
 	windowPeriod   = 250 * time.Millisecond
 	minWindowBytes = 512 << 10
-	// A request of up to maxModestBytes may wait in the part of the parked budget that bulk producers cannot fill.
-	maxModestBytes = 256 << 10
-	// refusalLinger lets the last responses reach the client. A close with unread requests is a reset, which
-	// would discard them.
-	refusalLinger = time.Second
+	// While responses take longer than slowResponse, it has one Produce request in progress, as in Kafka.
+	// Each further one could time out, and its retry would store the records again.
+	slowResponse = time.Second
 )
 
 // window returns the request bytes in progress at which reading pauses. The caller holds mu.
 func (conn *connection) window(now time.Duration) int {
+	if conn.isDraining {
+		return 0
+	}
 	return min(max(int(conn.answered.Sum(now)), minWindowBytes), conn.server.opts.MaxInFlightBytes)
 }
 
-// Hold implements rpc.Flow.
-func (x *call) Hold() bool {
-	conn := x.conn
-	conn.mu.Lock()
-	x.holds, conn.held = true, true
-	conn.socket.Pause()
-	conn.mu.Unlock()
-	conn.watchUnread()
-	return x.lease.Park(x.size > maxModestBytes)
-}
-
-// Consume implements rpc.Flow. It also charges the records to the client's quota, so that a connection
+// Appended implements rpc.Flow. It also charges the records to the client's quota, so that a connection
 // whose responses wait for followers is muted before its next request.
-func (x *call) Consume() {
-	conn := x.conn
+func (x *call) Appended(isSlow bool) {
 	x.chargeProduce()
 	x.lease.ReleaseFrame(x.size)
 	x.frame.Release()
 	x.frame = nil
-	if x.holds {
-		conn.mu.Lock()
-		conn.held = false
-		conn.resume()
-		conn.mu.Unlock()
+	if isSlow || x.followsSlowCall {
+		x.conn.drain()
 	}
+}
+
+// hasSlowResponses reports whether the last Produce response was slow, or the next response already is.
+// The caller holds mu.
+func (conn *connection) hasSlowResponses(now time.Duration) bool {
+	return conn.lastProduceTime > slowResponse || conn.first != nil && now-conn.first.began > slowResponse
+}
+
+// drain pauses reading until all requests in progress have their responses. The caller has such a request.
+func (conn *connection) drain() {
+	conn.mu.Lock()
+	conn.isDraining = true
+	conn.paused = true
+	conn.socket.Pause()
+	conn.mu.Unlock()
+	conn.watchUnread()
 }
 
 // chargeProduce charges a Produce request to its client's quota once, and mutes the connection if that is exceeded.
@@ -66,26 +67,4 @@ func (x *call) chargeProduce() {
 		x.conn.mute(x.produceDelay)
 		x.conn.watchUnread()
 	}
-}
-
-// Refuse implements rpc.Flow.
-func (x *call) Refuse(reason string) {
-	conn := x.conn
-	x.isCharged = true // its retry will be
-	conn.mu.Lock()
-	defer conn.mu.Unlock()
-	conn.refusal = reason
-	conn.socket.Pause()
-}
-
-// closeAfterRefusal runs when the last response of a connection with a refused request has been written.
-func (conn *connection) closeAfterRefusal(reason string) {
-	conn.server.env.AfterFunc(refusalLinger, func() {
-		conn.drop("a Produce request was refused, and the client must send it and the later ones again", errors.New(reason))
-	})
-}
-
-// Waited implements rpc.Flow.
-func (x *call) Waited(timeout time.Duration) (waited, patience time.Duration) {
-	return x.waited, libraryOf(x.ctx.ClientSoftwareName).patience(timeout)
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"math"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,12 +13,11 @@ import (
 )
 
 // A producer's timeout runs while its request waits in the sockets, and autotuned buffers can hold minutes of a
-// slow connection's requests. This file keeps the receive buffer at a few seconds of requests, and tells how long
-// each one has waited.
+// slow connection's requests. This file keeps the receive buffer at a few seconds of requests.
 
 const (
 	unreadInterval = time.Second
-	// A connection is watched after each watchBytes of requests, and when it is held or muted.
+	// A connection is watched after each watchBytes of requests, and when it drains or is muted.
 	watchBytes = 256 << 10
 	// minReceiveBuffer is about what the kernel gives Kafka's sockets.
 	minReceiveBuffer = 256 << 10
@@ -27,76 +25,31 @@ const (
 	readPeriod = 5 * time.Second
 	// calmChecks is the number of checks in a row after which a connection counts as fast again.
 	calmChecks = 10
-	maxMarks   = 128
 )
-
-// library is what the defaults of a client library mean for the requests that it has sent.
-type library struct {
-	sendBuffer int64 // in its kernel
-	// It disconnects if a request has no response within its own timeout, or within minPatience if that is longer.
-	minPatience time.Duration
-}
-
-// libraryOf returns the zero library for a client software that is unknown.
-func libraryOf(software string) library {
-	switch {
-	case software == "apache-kafka-java":
-		return library{sendBuffer: 256 << 10} // twice send.buffer.bytes
-	case strings.Contains(software, "rdkafka"), strings.HasPrefix(software, "confluent-kafka-"):
-		return library{sendBuffer: 4 << 20, minPatience: time.Minute} // net.ipv4.tcp_wmem, socket.timeout.ms
-	}
-	return library{}
-}
-
-func (l library) patience(timeout time.Duration) time.Duration {
-	if l == (library{}) {
-		return 0
-	}
-	return max(timeout, l.minPatience)
-}
 
 // unread follows the requests that wait in a connection's sockets. Positions count the bytes since it opened.
 type unread struct {
 	consumed  atomic.Int64 // the position of the next frame
 	isWatched atomic.Bool  // a timer runs
 
-	mu    sync.Mutex
-	marks []sentMark // ascending in both fields
+	mu sync.Mutex
 	// The positions at the previous check.
 	lastConsumed, lastArrived int64
 	read                      budget.Recent
 	checksUntilCalm           int // positive while the receive buffer is limited
 }
 
-// sentMark says that the client may have sent the requests that start before upTo by the monotonic time at.
-type sentMark struct {
-	at   time.Duration
-	upTo int64
-}
-
 // socketState is what a check finds.
 type socketState struct {
 	arrived     int64
-	atClient    int64 // the most that can wait in the client's kernel
-	isReceiving bool  // the reader has got a part of a frame since the previous check
+	isReceiving bool // the reader has got a part of a frame since the previous check
 }
 
-// consume counts a frame, and returns how long it has waited and whether to watch the connection now.
-func (u *unread) consume(frameBytes int, e env.Env) (waited time.Duration, shouldWatch bool) {
+// consume counts a frame, and reports whether to watch the connection now.
+func (u *unread) consume(frameBytes int) (shouldWatch bool) {
 	size := int64(env.LengthPrefixBytes + frameBytes)
-	start := u.consumed.Add(size) - size
-	if !u.isWatched.Load() {
-		return 0, (start+size)/watchBytes > start/watchBytes
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for len(u.marks) > 0 && u.marks[0].upTo <= start {
-		u.marks = u.marks[1:]
-	}
-	if len(u.marks) == 0 {
-		return 0, false
-	}
-	return e.Monotonic() - u.marks[0].at, false
+	end := u.consumed.Add(size)
+	return end/watchBytes > (end-size)/watchBytes
 }
 
 // check records the state of the sockets. It returns the limit for the receive buffer, or 0 if the connection
@@ -105,7 +58,6 @@ func (u *unread) check(now time.Duration, s socketState) (limit int64, goesOn bo
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	consumed := u.consumed.Load()
-	u.mark(sentMark{now, s.arrived + s.atClient})
 	u.read.Add(now, consumed-u.lastConsumed)
 	// A frame that takes seconds to arrive does not wait for this node.
 	if consumed < u.lastArrived && (consumed > u.lastConsumed || !s.isReceiving) {
@@ -120,17 +72,6 @@ func (u *unread) check(now time.Duration, s socketState) (limit int64, goesOn bo
 	return 0, consumed < s.arrived
 }
 
-// mark adds a mark, which also corrects the earlier ones that have assumed more.
-func (u *unread) mark(m sentMark) {
-	for i := range u.marks {
-		if u.marks[i].upTo >= m.upTo || i == maxMarks-1 {
-			u.marks[i].upTo, u.marks = m.upTo, u.marks[:i+1]
-			return
-		}
-	}
-	u.marks = append(u.marks, m)
-}
-
 // watchUnread starts the checks of a connection, unless they run.
 func (conn *connection) watchUnread() {
 	u := &conn.unread
@@ -138,25 +79,24 @@ func (conn *connection) watchUnread() {
 		return
 	}
 	u.mu.Lock()
-	u.marks, u.lastConsumed, u.read = nil, u.consumed.Load(), budget.Recent{Period: readPeriod}
-	u.lastArrived, _ = conn.socket.(env.ReceiveBuffer).Arrived()
+	u.lastConsumed = u.consumed.Load()
+	u.lastArrived = conn.socket.(env.ReceiveBuffer).Arrived()
+	u.read = budget.Recent{Period: readPeriod}
 	u.mu.Unlock()
 	conn.server.env.AfterFunc(unreadInterval, conn.checkUnread)
 }
 
 func (conn *connection) checkUnread() {
 	conn.mu.Lock()
-	closed, isSlowed, software, client := conn.closed, conn.held || conn.mutedUntil > 0, conn.softwareName, conn.lastClient
+	closed := conn.closed
+	isSlowed := conn.isDraining || conn.mutedUntil > 0
+	client := conn.lastClient
 	conn.mu.Unlock()
 	if closed {
 		return
 	}
 	buffer, now := conn.socket.(env.ReceiveBuffer), conn.server.env.Monotonic()
-	arrived, isFull := buffer.Arrived()
-	s := socketState{arrived: arrived, isReceiving: now-conn.socket.LastProgress() < unreadInterval}
-	if isFull {
-		s.atClient = libraryOf(software).sendBuffer
-	}
+	s := socketState{arrived: buffer.Arrived(), isReceiving: now-conn.socket.LastProgress() < unreadInterval}
 	limit, goesOn := conn.unread.check(now, s)
 	buffer.LimitReceiveBuffer(cmp.Or(limit, conn.server.quotaBuffer(client)))
 	if goesOn || isSlowed {

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"cmp"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,16 +18,18 @@ import (
 
 // clientLibrary is how a producer library behaves with its defaults when its broker is slow.
 type clientLibrary struct {
-	software       string
 	sendBuffer     int64         // of its socket
 	inFlight       int           // requests, without idempotence
+	timeout        time.Duration // in its requests
 	patience       time.Duration // it disconnects if a request has no response for this long
 	obeysThrottles bool
 }
 
 var (
-	javaClient = clientLibrary{"apache-kafka-java", 256 << 10, 5, 30 * time.Second, true}
-	librdkafka = clientLibrary{"librdkafka", 4 << 20, 1_000_000, 60 * time.Second, false}
+	javaClient = clientLibrary{256 << 10, 5, 30 * time.Second, 30 * time.Second, true}
+	librdkafka = clientLibrary{4 << 20, 1_000_000, 30 * time.Second, 60 * time.Second, false}
+	sarama     = clientLibrary{4 << 20, 5, 10 * time.Second, 30 * time.Second, true}
+	kafkaJS    = clientLibrary{4 << 20, 1_000_000, 30 * time.Second, 30 * time.Second, true}
 )
 
 // producerPlan describes a bulkProducer.
@@ -34,6 +38,9 @@ type producerPlan struct {
 	idempotent bool
 	batchBytes int
 	unacked    int // the application keeps at most this many batches unacknowledged
+	// The application has burstBytes at its start, and then bytesPerSecond. A rate of 0 is unlimited.
+	burstBytes, bytesPerSecond int
+	collects                   bool // batches that have waited in the client are sent as one, of up to 1 MB
 }
 
 func (p producerPlan) maxInFlight() int {
@@ -43,28 +50,39 @@ func (p producerPlan) maxInFlight() int {
 	return min(p.unacked, p.inFlight)
 }
 
-// bulkProducer writes batches of one record to a partition of broker 1, with acks=all and as fast as they are
-// acknowledged. It retries for ever, and after a disconnect it sends all unacknowledged batches again, in order.
+// bulkProducer writes batches of one record to a partition of broker 1, with acks=all. It retries
+// for ever, and after a disconnect it sends all unacknowledged batches again, in order.
 type bulkProducer struct {
 	producerPlan
 	c          *Cluster
 	topic      string
+	id         int
 	producerID int64
+	began      time.Duration
 
-	conn     env.Conn
-	isReady  bool
-	sent     []sentBatch
-	retries  []int // sorted
-	offsets  []int64
-	resumeAt time.Duration
-	timerSet bool
-	stop     bool
+	conn       env.Conn
+	isReady    bool
+	sent       []sentBatch
+	retries    []int // sorted
+	batches    []bulkBatch
+	takenBytes int // from the application
+	resumeAt   time.Duration
+	timerSet   bool
+	stop       bool
 
-	acked         int
-	interruptions int // timeouts, disconnects and errors
-	firstProblem  string
-	err           error
+	acked                 int
+	connections, requests int
+	firstProblem          string // a timeout, a disconnect or an error
+	err                   error
 }
+
+type bulkBatch struct {
+	bytes, retries int
+	offset         int64 // from its acknowledgement
+}
+
+// bulkKey is the key of a record. It tells which request has brought it.
+type bulkKey struct{ Producer, Batch, Connection, Request int32 }
 
 type sentBatch struct {
 	number int
@@ -74,19 +92,18 @@ type sentBatch struct {
 const (
 	bulkClientID   = "bulk"
 	produceVersion = 9
-	unacknowledged = -1
 )
 
 func (p *bulkProducer) connect() {
+	p.connections++
 	p.conn = p.c.client.Net().Dial(p.c.broker(1).addr, env.DialOptions{}, p)
 }
 
-func (p *bulkProducer) isDone() bool { return p.acked == len(p.offsets) || p.err != nil }
+func (p *bulkProducer) isDone() bool { return p.acked == len(p.batches) || p.err != nil }
 
 func (p *bulkProducer) Opened(env.Conn) {
-	req := protocol.NewApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = p.software, "1"
-	p.send(req, 3, 0)
+	p.isReady = true
+	p.pump()
 }
 
 func (p *bulkProducer) send(req protocol.Request, version int16, recordBytes int) {
@@ -106,21 +123,17 @@ func (p *bulkProducer) pump() {
 	now := p.c.Now()
 	if len(p.sent) > 0 && now-p.sent[0].at > p.patience {
 		p.interrupt("a request timed out")
-		p.conn.Close()
-		p.Closed(p.conn, nil)
+		p.reconnect()
 	}
 	for p.isReady && now >= p.resumeAt && len(p.sent) < p.maxInFlight() && envsim.Unsent(p.conn) <= p.sendBuffer {
-		number := len(p.offsets)
-		if len(p.retries) > 0 {
-			number, p.retries = p.retries[0], p.retries[1:]
-		} else if p.stop {
+		number, ok := p.nextBatch()
+		if !ok {
 			break
-		} else {
-			p.offsets = append(p.offsets, unacknowledged)
 		}
+		p.requests++
 		p.sent = append(p.sent, sentBatch{number, now})
 		batch := p.batch(number)
-		p.send(&protocol.ProduceRequest{Acks: -1, TimeoutMs: 30_000, TopicData: []protocol.ProduceRequestTopicProduceData{
+		p.send(&protocol.ProduceRequest{Acks: -1, TimeoutMs: int32(p.timeout.Milliseconds()), TopicData: []protocol.ProduceRequestTopicProduceData{
 			{Name: p.topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
 		}}, produceVersion, len(batch))
 	}
@@ -128,6 +141,30 @@ func (p *bulkProducer) pump() {
 		p.timerSet = true
 		p.c.client.AfterFunc(200*time.Millisecond, func() { p.timerSet = false; p.pump() })
 	}
+}
+
+// nextBatch returns the first batch that awaits its retry, or else a new one.
+func (p *bulkProducer) nextBatch() (number int, ok bool) {
+	if len(p.retries) > 0 {
+		number = p.retries[0]
+		p.retries = p.retries[1:]
+		return number, true
+	}
+	if p.stop || p.bytesPerSecond > 0 && p.waitingBytes() < p.batchBytes {
+		return 0, false
+	}
+	bytes := p.batchBytes
+	if p.collects {
+		bytes *= min(p.waitingBytes(), len(bulkValue)) / p.batchBytes
+	}
+	p.takenBytes += bytes
+	p.batches = append(p.batches, bulkBatch{bytes: bytes})
+	return len(p.batches) - 1, true
+}
+
+// waitingBytes returns what the application has written, and the producer has not sent yet.
+func (p *bulkProducer) waitingBytes() int {
+	return p.burstBytes + int((p.c.Now()-p.began).Seconds()*float64(p.bytesPerSecond)) - p.takenBytes
 }
 
 var (
@@ -141,9 +178,10 @@ func (p *bulkProducer) batch(number int) record.Batch {
 	if p.idempotent {
 		bulkBuilder.SetProducer(p.producerID, 0, int32(number))
 	}
-	bulkBuilder.Append(p.c.client.Now().UnixMilli(), nil, bulkValue[:p.batchBytes])
+	key, keyErr := binary.Append(nil, binary.BigEndian, bulkKey{int32(p.id), int32(number), int32(p.connections), int32(p.requests)})
+	bulkBuilder.Append(p.c.client.Now().UnixMilli(), key, bulkValue[:p.batches[number].bytes])
 	batch, err := bulkBuilder.Build()
-	p.err = cmp.Or(p.err, err)
+	p.err = cmp.Or(p.err, keyErr, err)
 	return batch
 }
 
@@ -153,10 +191,6 @@ func (p *bulkProducer) Message(c env.Conn, b *env.Buffer) {
 		return
 	}
 	defer p.pump()
-	if !p.isReady {
-		p.isReady = true
-		return
-	}
 	var header protocol.ResponseHeader
 	var resp protocol.ProduceResponse
 	d := wire.NewDecoder(b.B)
@@ -171,9 +205,9 @@ func (p *bulkProducer) Message(c env.Conn, b *env.Buffer) {
 	}
 	switch err := kerr.FromCode(result.ErrorCode); {
 	case err == nil:
-		p.offsets[number] = result.BaseOffset
+		p.batches[number].offset = result.BaseOffset
 		p.acked++
-	case kerr.Retriable(err):
+	case result.ErrorCode == kerr.RequestTimedOut.Code: // slowness causes no other error
 		p.interrupt(kerr.Name(result.ErrorCode))
 		p.retry(number)
 	default:
@@ -182,22 +216,23 @@ func (p *bulkProducer) Message(c env.Conn, b *env.Buffer) {
 }
 
 func (p *bulkProducer) retry(number int) {
+	p.batches[number].retries++
 	i, _ := slices.BinarySearch(p.retries, number)
 	p.retries, p.resumeAt = slices.Insert(p.retries, i, number), max(p.resumeAt, p.c.Now()+retryBackoff)
 }
 
-// interrupt counts a problem, unless it belongs to one whose batches still await their retry.
 func (p *bulkProducer) interrupt(problem string) {
-	if len(p.retries) == 0 {
-		p.interruptions++
-		p.firstProblem = cmp.Or(p.firstProblem, fmt.Sprintf("%s at %s", problem, p.c.Now().Round(time.Second)))
+	p.firstProblem = cmp.Or(p.firstProblem, fmt.Sprintf("%s at %s", problem, p.c.Now().Round(time.Second)))
+}
+
+func (p *bulkProducer) Closed(c env.Conn, err error) {
+	if c == p.conn {
+		p.err = cmp.Or(p.err, errors.Join(errors.New("the broker has closed the connection"), err))
 	}
 }
 
-func (p *bulkProducer) Closed(c env.Conn, _ error) {
-	if c != p.conn {
-		return
-	}
+func (p *bulkProducer) reconnect() {
+	p.conn.Close()
 	for _, batch := range p.sent {
 		p.retry(batch.number)
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	envsim "github.com/ottla-io/ottla/internal/env/sim"
 )
 
 // These tests check that a backlog does not stop the writes that need not share its fate.
@@ -57,51 +55,6 @@ func TestALargeWriteWaitsForOneCopyOfMany(t *testing.T) {
 	}
 }
 
-// The producers have far more to write than a link of 50 kB/s carries in their timeout.
-func TestAFollowerThatMakesWritesFailLeavesIfItCanBeSpared(t *testing.T) {
-	for name, c := range map[string]struct {
-		replicas, slow, wantISR []int32
-	}{
-		"one of two followers": {[]int32{1, 2, 3}, []int32{2}, []int32{1, 3}},
-		"both followers":       {[]int32{1, 2, 3}, []int32{2, 3}, []int32{1, 2, 3}},
-		"the only follower":    {[]int32{1, 2}, []int32{2}, []int32{1, 2}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			const rate, batchBytes = 50_000, 100_000
-			r := slownessPlan{
-				seed: 1, topics: 1, producers: 30, replicas: c.replicas, streaming: true,
-				producer: producerPlan{clientLibrary: javaClient, batchBytes: batchBytes, unacked: 1},
-			}.start(t)
-			for _, id := range c.slow {
-				r.SetShape("b1", r.broker(id).name, envsim.Shape{BytesPerSecond: rate})
-			}
-			r.startProducers()
-			acked := func() (batches int) {
-				for _, p := range r.producers {
-					batches += p.acked
-				}
-				return batches
-			}
-			const span = 200 * time.Second
-			p, fewest := r.replica(1, r.topics[0]), len(c.replicas)
-			r.RunUntil(span, func() bool {
-				fewest = min(fewest, len(p.State().ISR))
-				return acked()*batchBytes > 3*rate*int(span.Seconds())
-			})
-			if isr := p.State().ISR; !slices.Equal(slices.Sorted(slices.Values(isr)), c.wantISR) || fewest != len(isr) {
-				t.Errorf("seed 1: the ISR is %v, and has had %d replicas", isr, fewest)
-			}
-			if err := checkRate(int64(acked()*batchBytes), rate*span.Seconds()); err != nil {
-				t.Errorf("seed 1: %v", err)
-			}
-			if len(c.wantISR) < len(c.replicas) && acked()*batchBytes <= 3*rate*int(span.Seconds()) {
-				t.Errorf("seed 1: the follower that has left still holds the producers back")
-			}
-		})
-	}
-}
-
-// One producer never waits in front of the log, because its connection has one large request in progress.
 func TestTheLeaderNamesASlowFollower(t *testing.T) {
 	var named []int64
 	onLog := func(line slog.Record) {

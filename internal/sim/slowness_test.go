@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,9 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that write as fast as they are
-// acknowledged, and a reassignment. The producers must slow down, and nothing else may happen
-// (docs/design/backpressure.md). Seeds that end in the same digit have the same kind of bottleneck.
+// TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that offer twice its rate, and a
+// reassignment. It checks the rule of docs/design/backpressure.md: requests are appended in their order,
+// idempotent producers have no duplicates, one producer evicts no follower, and all recover when the
+// bottleneck ends. Seeds that end in the same digit have the same kind of bottleneck.
 func TestSlownessSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 1)
 	step := number(t, "OTTLA_SIM_STEP", 1)
@@ -45,9 +45,9 @@ func TestBulkProducersSlowDown(t *testing.T) {
 			if p.bottleneck == slowFsyncs {
 				p.replicas = []int32{1, 2, 3}
 			}
-			if err := p.check(t); err != nil {
-				t.Error(err)
-			}
+			r := p.start(t)
+			r.must(r.play())
+			r.must(r.checkNoRetries())
 		})
 	}
 }
@@ -80,6 +80,7 @@ type slownessPlan struct {
 	producers  int
 	producer   producerPlan
 	streaming  bool
+	settings   []string
 	onLog      func(slog.Record)
 }
 
@@ -93,7 +94,7 @@ func drawSlownessPlan(seed uint64) slownessPlan {
 		replicas: pick(rand, []int32{1, 2}, []int32{1, 2}, []int32{1, 2, 3}), streaming: rand.Chance(0.8),
 		producers: pick(rand, 1, 1, 4, 20, 200), topics: pick(rand, 1, 1, 4, 20),
 		producer: producerPlan{
-			clientLibrary: pick(rand, javaClient, librdkafka), idempotent: rand.Chance(0.3), batchBytes: pick(rand, 16_000, 100_000, 1_000_000),
+			clientLibrary: pick(rand, javaClient, librdkafka, sarama, kafkaJS), idempotent: rand.Chance(0.3), batchBytes: pick(rand, 16_000, 100_000, 1_000_000),
 		},
 	}
 	switch p.bottleneck {
@@ -121,8 +122,10 @@ func drawSlownessPlan(seed uint64) slownessPlan {
 	if p.producers > 24 { // keeps the simulator's memory in bounds
 		p.producer.batchBytes = min(p.producer.batchBytes, 100_000)
 	}
-	p.producer.unacked = min(12_000_000, 120_000_000/max(p.producers, 1)) / p.producer.batchBytes
+	p.producer.unacked = min(12_000_000, 48_000_000/max(p.producers, 1)) / p.producer.batchBytes
 	p.producer.unacked = min(p.producer.unacked, 64)
+	p.producer.burstBytes = p.producer.unacked * p.producer.batchBytes
+	p.producer.bytesPerSecond = 2 * slices.Max(p.rates) / max(p.producers, 1)
 	return p
 }
 
@@ -145,9 +148,10 @@ func (p slownessPlan) check(t *testing.T) error {
 // slownessRun is a cluster whose broker 1 leads all topics, each of which has one partition.
 type slownessRun struct {
 	*streamRun
-	plan      slownessPlan
-	topics    []string
-	producers []*bulkProducer
+	plan       slownessPlan
+	topics     []string
+	partitions []*replica.Partition // of those topics and the quiet one, on the leader
+	producers  []*bulkProducer
 	// alone has one replica, and quiet the same ones as the producers' topics.
 	alone, quiet bystander
 }
@@ -155,6 +159,7 @@ type slownessRun struct {
 func (p slownessPlan) start(t *testing.T) *slownessRun {
 	layout := withDefaultTimeouts(Layout{Controllers: 1, Brokers: 3})
 	layout.Settings = append(layout.Settings, "num.replica.fetchers=1", "min.insync.replicas=1")
+	layout.Settings = append(layout.Settings, p.settings...)
 	if !p.streaming {
 		layout.Settings = append(layout.Settings, withoutStreaming)
 	}
@@ -182,6 +187,9 @@ func (p slownessPlan) start(t *testing.T) *slownessRun {
 		r.create("copied", []int32{1}, "leader.replication.throttled.replicas", "*", "follower.replication.throttled.replicas", "*")
 	} else {
 		r.create("copied", []int32{1})
+	}
+	for _, topic := range append(slices.Clone(r.topics), r.quiet.topic) {
+		r.partitions = append(r.partitions, r.replica(1, topic))
 	}
 	r.shapeLinks(0, p.delay)
 	return r
@@ -225,7 +233,7 @@ func (r *slownessRun) setRate(rate int) {
 
 func (r *slownessRun) startProducers() {
 	for i := range r.plan.producers {
-		p := &bulkProducer{producerPlan: r.plan.producer, c: r.Cluster, topic: r.topics[i%len(r.topics)]}
+		p := &bulkProducer{producerPlan: r.plan.producer, c: r.Cluster, id: i, topic: r.topics[i%len(r.topics)]}
 		if p.idempotent {
 			r.must(r.retry(func() error {
 				resp, err := r.request(r.broker(1), initProducerID(), 5)
@@ -239,6 +247,7 @@ func (r *slownessRun) startProducers() {
 		r.producers = append(r.producers, p)
 	}
 	for _, p := range r.producers {
+		p.began = r.Now()
 		r.client.Do("connect", p.connect)
 	}
 }
@@ -261,16 +270,6 @@ func (r *slownessRun) play() error {
 		r.startProducers()
 	}
 	before := r.moved()
-	var partitions []*replica.Partition
-	for _, topic := range append(slices.Clone(r.topics), r.quiet.topic) {
-		partitions = append(partitions, r.replica(1, topic))
-	}
-	hasShrunk := func() bool {
-		return slices.ContainsFunc(partitions, func(p *replica.Partition) bool {
-			s := p.State()
-			return len(s.ISR) < len(s.Replicas)-len(s.Adding)
-		})
-	}
 	began, capacity, moves := r.Now(), 0.0, 0
 	for phase, rate := range p.rates {
 		if phase > 0 {
@@ -287,25 +286,24 @@ func (r *slownessRun) play() error {
 			}
 			r.alone.tick(r.streamRun)
 			r.quiet.tick(r.streamRun)
-			if r.RunUntil(time.Second, hasShrunk) { // at once, because nothing limits the producers then
-				if r.mayHaveLostStraggler() {
-					return errors.Join(r.checkInterruptions(), r.finish())
-				}
-				return fmt.Errorf("a follower that works has left the ISR after %s", (r.Now() - began).Round(time.Second))
+			if r.RunUntil(time.Second, func() bool { return p.producers == 1 && r.hasShrunk() }) {
+				return fmt.Errorf("one producer has pushed a follower out of the ISR after %s", (r.Now() - began).Round(time.Second))
 			}
 		}
 	}
-	err := errors.Join(checkRate(r.moved()-before, capacity), r.checkBystanders(), r.checkInterruptions())
+	err := errors.Join(checkRate(r.moved()-before, capacity), r.checkBystanders())
 	if copied := r.logEnd(2, "copied"); copied < int64(copiedBatches) {
 		err = errors.Join(err, fmt.Errorf("the copy has %d of %d batches, which is less than a fair share", copied, copiedBatches))
 	}
 	return errors.Join(err, r.finish())
 }
 
-// mayHaveLostStraggler reports whether only the slow follower has left, after refused writes and from ISRs of three.
-func (r *slownessRun) mayHaveLostStraggler() bool {
-	return r.isrSize(r.quiet.topic) == 3 && r.broker(1).node.Replicas().Pacer.Counters().Refused > 0 &&
-		!slices.ContainsFunc(r.topics, func(topic string) bool { return !slices.Contains(r.replica(1, topic).State().ISR, 3) })
+// hasShrunk reports whether an ISR lacks a replica other than one that a reassignment is adding.
+func (r *slownessRun) hasShrunk() bool {
+	return slices.ContainsFunc(r.partitions, func(p *replica.Partition) bool {
+		s := p.State()
+		return len(s.ISR) < len(s.Replicas)-len(s.Adding)
+	})
 }
 
 // finish lets the producers end without the bottleneck, and checks their records.
@@ -314,12 +312,21 @@ func (r *slownessRun) finish() error {
 		producer.stop = true
 	}
 	r.setRate(0)
-	if !r.RunUntil(3*time.Minute, func() bool {
+	if !r.RunUntil(2*time.Minute, func() bool {
 		return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() })
 	}) {
 		return errors.New("the producers are stuck after the bottleneck has gone")
 	}
 	r.RunFor(5 * time.Second) // for requests on connections that their producer has given up
+	for _, topic := range r.topics {
+		hasRecovered := func() bool {
+			state := r.replica(1, topic).State()
+			return len(state.ISR) == len(state.Replicas) && r.logEnd(2, topic) == r.logEnd(1, topic)
+		}
+		if !r.RunUntil(time.Minute, hasRecovered) {
+			return fmt.Errorf("the follower of %s is still behind after the bottleneck has gone", topic)
+		}
+	}
 	return r.checkRecords()
 }
 
@@ -367,62 +374,6 @@ func (r *slownessRun) checkBystanders() error {
 		return fmt.Errorf("a small write to another topic took %s", r.quiet.slowest)
 	}
 	return nil
-}
-
-// checkInterruptions demands that no request fails which Kafka would answer in time. There a request waits for those
-// ahead of it in the sockets, of which Kafka takes one at a time from each connection. A request is refused
-// after half or two thirds of its client's patience, and the copy can take half of the 80% of the bottleneck that are used.
-func (r *slownessRun) checkInterruptions() error {
-	p := r.plan.producer
-	queued := p.sendBuffer + 200_000 + 2*int64(p.batchBytes)
-	// Behind a receive buffer that is full, the broker must assume a full send buffer, unless a retry does no harm.
-	if inFlight := int64(p.maxInFlight() * p.batchBytes); p.idempotent || inFlight < 128<<10+int64(p.batchBytes) {
-		queued = min(queued, inFlight)
-	}
-	refusedAfter := p.patience * 2 / 3
-	if !p.idempotent {
-		refusedAfter = min(refusedAfter, p.patience-15*time.Second)
-	}
-	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued)*time.Second/time.Duration(rate) > refusedAfter*2/5 {
-		return nil
-	}
-	for i, producer := range r.producers {
-		if producer.interruptions > 0 {
-			return fmt.Errorf("producer %d had to retry %d times, first for %s", i, producer.interruptions, producer.firstProblem)
-		}
-	}
-	return nil
-}
-
-// checkRecords demands each record once, and those of a producer in order.
-func (r *slownessRun) checkRecords() error {
-	written := map[string]int64{}
-	for i, p := range r.producers {
-		if p.err != nil || !slices.IsSorted(p.offsets) {
-			return fmt.Errorf("producer %d: %w", i, cmp.Or(p.err, errors.New("its records are out of order")))
-		}
-		written[p.topic] += int64(p.acked)
-	}
-	for _, topic := range r.topics {
-		var excused int64
-		if r.plan.mayTimeOut() {
-			excused = 4 + written[topic]/20
-		}
-		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader < written[topic] || leader > written[topic]+excused || follower != leader {
-			return fmt.Errorf("%s has duplicates: %d records were written, the leader has %d and the follower %d", topic, written[topic], leader, follower)
-		}
-	}
-	return nil
-}
-
-// mayTimeOut reports whether a commit can take more than half of the producers' patience, however little is admitted. It
-// waits for two pushes or responses, and the latter have 1 MiB of each partition. A few retries are then duplicates.
-func (p slownessPlan) mayTimeOut() bool {
-	rate, ahead := slices.Min(p.rates), time.Duration(4<<20)
-	if !p.streaming {
-		ahead = 2 * time.Duration(min(p.topics+1, 10)) << 20
-	}
-	return !p.producer.idempotent && rate > 0 && p.bottleneck != clientQuota && ahead*time.Second/time.Duration(rate) > p.producer.patience/2
 }
 
 // compareWithFetch demands that a stream moves about as many bytes as Fetch does in its place.

@@ -19,7 +19,7 @@ func (k *conn) Cork() { k.Conn.(env.Socket).Cork() }
 func (k *conn) Uncork() { k.Conn.(env.Socket).Uncork() }
 
 // Arrived implements env.ReceiveBuffer for accepted connections.
-func (k *conn) Arrived() (bytes int64, isFull bool) { return k.Conn.(env.ReceiveBuffer).Arrived() }
+func (k *conn) Arrived() int64 { return k.Conn.(env.ReceiveBuffer).Arrived() }
 
 // LimitReceiveBuffer implements env.ReceiveBuffer for accepted connections.
 func (k *conn) LimitReceiveBuffer(bytes int64) { k.Conn.(env.ReceiveBuffer).LimitReceiveBuffer(bytes) }

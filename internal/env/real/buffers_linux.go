@@ -126,17 +126,15 @@ func (b *socketBuffers) limitReceive(bytes int64) {
 	}
 }
 
-// unread returns the bytes in the receive buffer. The kernel closes the window somewhere beyond half of
-// the buffer's size, depending on the overhead of the packets.
-func (b *socketBuffers) unread() (bytes int64, isFull bool) {
+// unread returns the bytes in the receive buffer.
+func (b *socketBuffers) unread() (bytes int64) {
 	if b.raw != nil {
 		b.control(func(fd int) {
 			n, _ := unix.IoctlGetInt(fd, unix.SIOCINQ)
-			info := memoryInfo(fd)
-			bytes, isFull = int64(n), n > 0 && info[unix.SK_MEMINFO_RMEM_ALLOC] >= info[unix.SK_MEMINFO_RCVBUF]/2
+			bytes = int64(n)
 		})
 	}
-	return bytes, isFull
+	return bytes
 }
 
 // resize keeps a buffer within allowed bytes, and returns the memory that it can hold. The caller holds mu.

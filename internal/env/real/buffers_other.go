@@ -20,6 +20,6 @@ func (*socketBuffers) sent(int64, time.Duration) {}
 
 func (*socketBuffers) fit(env.Direction, int64) (bytes int64, limited bool) { return 0, false }
 
-func (*socketBuffers) unread() (bytes int64, isFull bool) { return 0, false }
+func (*socketBuffers) unread() int64 { return 0 }
 
 func (*socketBuffers) limitReceive(int64) {}

@@ -62,10 +62,7 @@ func (k *conn) FitBuffer(d env.Direction, allowed int64) (bytes int64, limited b
 }
 
 // Arrived implements env.ReceiveBuffer.
-func (k *conn) Arrived() (bytes int64, isFull bool) {
-	unread, isFull := k.buffers.unread()
-	return unread + k.reader.received.Load(), isFull
-}
+func (k *conn) Arrived() int64 { return k.buffers.unread() + k.reader.received.Load() }
 
 // LimitReceiveBuffer implements env.ReceiveBuffer.
 func (k *conn) LimitReceiveBuffer(bytes int64) { k.buffers.limitReceive(bytes) }

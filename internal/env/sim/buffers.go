@@ -50,11 +50,8 @@ func (c *conn) countSent(o env.Outgoing) {
 	}
 }
 
-// Arrived implements env.ReceiveBuffer. As on a real socket, half of the buffer counts as full.
-func (c *conn) Arrived() (bytes int64, isFull bool) {
-	b := &c.buffer
-	return b.accepted, b.accepted-b.consumed >= b.size()/2
-}
+// Arrived implements env.ReceiveBuffer.
+func (c *conn) Arrived() int64 { return c.buffer.accepted }
 
 // LimitReceiveBuffer implements env.ReceiveBuffer.
 func (c *conn) LimitReceiveBuffer(bytes int64) {

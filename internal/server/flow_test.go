@@ -1,0 +1,90 @@
+package server
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// slowLog responds to each Produce request after the same time, and notes the millisecond of its append.
+type slowLog struct {
+	world           *sim.World
+	node            *sim.Node
+	took            time.Duration
+	hasSlowFollower bool
+	appended        []int64
+}
+
+func (l *slowLog) produce(ctx *rpc.Context, _ *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
+	l.appended = append(l.appended, l.world.Now().Milliseconds())
+	ctx.Flow.Appended(l.hasSlowFollower)
+	l.node.AfterFunc(l.took, func() { respond(protocol.NewProduceResponse()) })
+}
+
+// timedProducer sends a request at each of the given milliseconds.
+type timedProducer struct {
+	node         *sim.Node
+	requestBytes int
+	sent         []int64
+}
+
+func (p *timedProducer) Opened(c env.Conn) {
+	req := &protocol.ProduceRequest{Acks: -1, TopicData: []protocol.ProduceRequestTopicProduceData{
+		{Name: "t", PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: make([]byte, p.requestBytes)}}},
+	}}
+	frame := reqFrame(req, 9, 0, "")[env.LengthPrefixBytes:]
+	for _, ms := range p.sent {
+		p.node.AfterFunc(time.Duration(ms)*time.Millisecond, func() { c.Send(env.Outgoing{Parts: []env.Part{{Bytes: frame}}}) })
+	}
+}
+
+func (p *timedProducer) Message(_ env.Conn, m *env.Buffer) { m.Release() }
+func (p *timedProducer) Closed(env.Conn, error)            {}
+
+func TestWhenAConnectionReadsItsProduceRequests(t *testing.T) {
+	for name, c := range map[string]struct {
+		took            time.Duration
+		hasSlowFollower bool
+		requestBytes    int
+		sent, want      []int64
+	}{
+		"fast responses":        {80 * time.Millisecond, false, 1000, []int64{0, 0, 0, 0}, []int64{0, 0, 0, 0}},
+		"a window that grows":   {80 * time.Millisecond, false, 600_000, []int64{0, 0, 0, 0}, []int64{0, 80, 160, 160}},
+		"a slow follower":       {80 * time.Millisecond, true, 1000, []int64{0, 0, 0}, []int64{0, 80, 160}},
+		"after a slow response": {2 * time.Second, false, 1000, []int64{0, 3000, 3000, 3000}, []int64{0, 3000, 5000, 7000}},
+		"behind a slow request": {2 * time.Second, false, 1000, []int64{0, 1500, 1500, 1500}, []int64{0, 1500, 3500, 5500}},
+	} {
+		w := sim.NewWorld(1, sim.Options{Network: sim.NetworkFaults{MinLatency: time.Microsecond, MaxLatency: time.Microsecond}})
+		log := &slowLog{world: w, node: w.NewNode("n"), took: c.took, hasSlowFollower: c.hasSlowFollower}
+		p := &timedProducer{node: w.NewNode("producer"), requestBytes: c.requestBytes, sent: c.sent}
+		p.node.Net().Dial(log.serve(t), env.DialOptions{}, p)
+		w.RunFor(10 * time.Second)
+		if !slices.Equal(log.appended, c.want) {
+			t.Errorf("%s: the requests are appended after %v ms, want %v", name, log.appended, c.want)
+		}
+	}
+}
+
+func (l *slowLog) serve(t *testing.T) (addr string) {
+	t.Helper()
+	s := New(l.node, Options{
+		KRaftVersion: func() int16 { return 1 }, Image: func() *image.Image { return image.Empty },
+		MaxRequest: megabyte, MaxInFlight: 32, MaxInFlightBytes: 8 * megabyte,
+	})
+	addr, err := s.Listen("PLAINTEXT", "n:9092", OnBroker)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Bind(Targets{})
+	s.listeners[0].table[protocol.KeyProduce] = &api{key: protocol.KeyProduce, max: 9, times: new(requestTimes), newCall: func() exchange {
+		return newTyped((*slowLog).produce).newCall(l)
+	}}
+	s.Serve("PLAINTEXT")
+	return addr
+}

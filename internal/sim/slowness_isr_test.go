@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// These tests check that a slow follower leaves the ISR under the same loads as with a Kafka leader.
+
+func TestOneSlowFollowerOfThreeLeavesTheISR(t *testing.T) {
+	for _, recordBytes := range []int{50_000, 10_000} {
+		r := threeReplicas(4, producerPlan{
+			clientLibrary: librdkafka, batchBytes: recordBytes, bytesPerSecond: 500_000, collects: true, unacked: 100_000,
+		}).start(t)
+		r.shapeLinks(1_000_000, 0)
+		r.startProducers()
+		took := r.await("the shrink", 110*time.Second, r.hasShrunk)
+		r.await("the end of the producers' backlog", 5*time.Second, func() bool {
+			return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() || p.waitingBytes() >= recordBytes })
+		})
+		if isr := r.replica(1, r.topics[0]).State().ISR; !slices.Equal(isr, []int32{1, 3}) {
+			t.Errorf("with records of %d bytes, the ISR is %v after %s", recordBytes, isr, took)
+		}
+		r.must(r.checkNoRetries())
+	}
+}
+
+// Consumers wait for the follower until it leaves. With Kafka, they fall 5 s behind.
+func TestAFollowerThatAcksOneOutrunsLeavesTheISR(t *testing.T) {
+	const pause = 100 * time.Millisecond
+	r := threeReplicas(0, producerPlan{}).start(t)
+	r.shapeLinks(1_000_000, 0)
+	topic := r.topics[0]
+	for began := r.Now(); !r.hasShrunk(); {
+		lag := time.Duration(r.logEnd(1, topic)-r.replica(1, topic).HighWatermark()) * pause
+		if lag > 6*time.Second || r.Now()-began > time.Minute {
+			t.Fatalf("consumers are %s behind, and the follower is still in the ISR", lag)
+		}
+		r.write(topic, "k", 1, 110_000, func(time.Duration) {})
+		r.RunFor(pause)
+	}
+}
+
+// Responses are fast here, so the connections' windows hold more than the follower gets at a time. With one
+// request of each producer, as in Kafka, it catches up.
+func TestPipelinedRequestsEvictNoFollower(t *testing.T) {
+	for producers, batchBytes := range map[int]int{1: 1_000_000, 10: 80_000} {
+		for _, streaming := range []bool{true, false} {
+			r := slownessPlan{
+				seed: 1, topics: 1, replicas: []int32{1, 2}, streaming: streaming, settings: []string{"replica.lag.time.max.ms=2000"},
+				producers: producers, producer: producerPlan{clientLibrary: librdkafka, batchBytes: batchBytes, unacked: 16},
+			}.start(t)
+			r.shapeLinks(20_000_000, time.Millisecond)
+			r.startProducers()
+			if r.RunUntil(4100*time.Millisecond, r.hasShrunk) {
+				t.Errorf("%d producers have evicted the follower; streaming: %t", producers, streaming)
+			}
+		}
+	}
+}
