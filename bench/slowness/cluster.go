@@ -3,10 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -21,93 +21,148 @@ import (
 )
 
 // cluster has one bottleneck for each of its loads. Node 1 is the controller and leads all topics, and the
-// clients run on its host. With a slow link or disk, each load has a follower of its own.
+// clients and the healthy follower run on its host. Each load has a slow follower on a host of its own.
 type cluster struct {
-	dir        string
-	kind       *beside.Kind
-	bottleneck bottleneck
-	loads      []*load
+	scenario
+	dir                string
+	kind, followerKind *beside.Kind
+	loads              []*load
 
 	network *zones.Network
-	nodes   []*beside.Node
+	relay   *relay         // nil unless the bottleneck is a stall
+	nodes   []*beside.Node // the leader, the slow followers, and the healthy one
 	client  *kgo.Client
 }
 
 func (c *cluster) logFile(name string) string {
-	return filepath.Join(cmp.Or(*logs, c.dir), fmt.Sprintf("%s-%s-%s.log", c.kind.Name, c.bottleneck, name))
+	return filepath.Join(cmp.Or(*logs, c.dir), fmt.Sprintf("%s-%s-%s.log", c.kind.Name, c.name, name))
+}
+
+// start returns once the nodes and the producers are ready.
+func (c *cluster) start() error {
+	if err := c.startNetwork(); err != nil {
+		return err
+	}
+	if err := c.startNodes(); err != nil {
+		return err
+	}
+	for i, l := range c.loads {
+		l.slowest = c.nodes[min(i+1, len(c.nodes)-1)]
+		if err := c.prepare(l); err != nil {
+			return err
+		}
+		if err := l.start(c); err != nil {
+			return fmt.Errorf("start %s (run with -logs to see its output): %w", l.topic, err)
+		}
+	}
+	return nil
 }
 
 func (c *cluster) run() error {
-	defer c.stop()
-	if err := c.start(); err != nil {
-		return err
+	if c.relay != nil {
+		time.AfterFunc(stallAfter, func() { c.relay.stall(stallTime) })
 	}
 	var loads errgroup.Group
-	for i, l := range c.loads {
-		slowest := c.nodes[min(i+1, len(c.nodes)-1)]
-		if err := c.prepare(l, slowest.ID); err != nil {
-			return errors.Join(err, loads.Wait())
-		}
-		loads.Go(func() error { return l.run(c, slowest) })
+	for _, l := range c.loads {
+		loads.Go(func() error { return l.run(c) })
 	}
 	return loads.Wait()
 }
 
-func (c *cluster) start() (err error) {
-	hosts := 1 + len(c.loads)
-	if c.bottleneck == quota {
-		hosts = 1
+func (c *cluster) startNetwork() (err error) {
+	hosts := 1
+	if c.replicas > 1 {
+		hosts += len(c.loads)
 	}
-	if c.network, err = zones.New(hosts); err != nil {
+	c.network, err = zones.New(hosts)
+	if err != nil {
 		return err
 	}
-	if c.bottleneck == slowLink {
-		if err := c.network.Set(zones.Link{RoundTrip: time.Millisecond, Rate: rates[slowLink]}); err != nil {
+	switch c.bottleneck {
+	case slowLink:
+		err = c.network.Set(zones.Link{RoundTrip: time.Millisecond, Rate: c.rate})
+	case stall:
+		leader := c.network.Hosts[0]
+		c.relay, err = startRelay(leader, brokerAddr(leader, 1))
+	case slowDisk, quota:
+	}
+	return err
+}
+
+func (c *cluster) startNodes() (err error) {
+	hosts := slices.Clone(c.network.Hosts)
+	if c.replicas > 2 {
+		hosts = append(hosts, hosts[0])
+	}
+	for i, host := range hosts {
+		if err := c.startNode(int32(i+1), host); err != nil {
 			return err
 		}
 	}
-	for i := range hosts {
-		if err := c.startNode(i); err != nil {
-			return err
-		}
-	}
-	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes[0].Addr), kgo.Dialer(c.network.Hosts[0].Dial)); err != nil {
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes[0].Addr), kgo.Dialer(hosts[0].Dial))
+	if err != nil {
 		return err
 	}
 	return retry(func(ctx context.Context) error {
 		md, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client.SeedBrokers()[0])
-		if err == nil && len(md.Brokers) < hosts {
-			err = fmt.Errorf("only %d of %d brokers have started", len(md.Brokers), hosts)
+		if err == nil && len(md.Brokers) < len(hosts) {
+			err = fmt.Errorf("only %d of %d brokers have started", len(md.Brokers), len(hosts))
 		}
 		return err
 	})
 }
 
-func (c *cluster) startNode(i int) error {
-	host, leader := c.network.Hosts[i], c.network.Hosts[0]
-	roles, listeners := "broker", "PLAINTEXT://"+host.IP+":9092"
-	if host == leader {
-		roles, listeners = "broker,controller", listeners+",CONTROLLER://"+host.IP+":9093"
+func clientAddr(host *zones.Host, id int32) string { return fmt.Sprint(host.IP, ":", 9100+id) }
+func brokerAddr(host *zones.Host, id int32) string { return fmt.Sprint(host.IP, ":", 9200+id) }
+
+func (c *cluster) settings(id int32, host *zones.Host) []string {
+	controller := c.network.Hosts[0].IP + ":9093"
+	roles := "broker"
+	prefix := "CLIENTS://" + clientAddr(host, id) + ",BROKERS://"
+	listeners := prefix + brokerAddr(host, id)
+	advertised := listeners
+	if id == 1 {
+		roles += ",controller"
+		listeners += ",CONTROLLER://" + controller
+		if c.relay != nil {
+			advertised = prefix + c.relay.Addr().String()
+		}
 	}
-	n, err := c.kind.NewNode(c.dir, int32(i+1), host.IP+":9092", []string{
-		"process.roles=" + roles, "listeners=" + listeners, "controller.quorum.voters=1@" + leader.IP + ":9093",
-		"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-	})
+	return []string{
+		"process.roles=" + roles, "listeners=" + listeners, "advertised.listeners=" + advertised,
+		"controller.quorum.voters=1@" + controller, "controller.listener.names=CONTROLLER", "inter.broker.listener.name=BROKERS",
+		"listener.security.protocol.map=CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
+	}
+}
+
+func (c *cluster) startNode(id int32, host *zones.Host) error {
+	kind := c.followerKind
+	if id == 1 {
+		kind = c.kind
+	}
+	n, err := kind.NewNode(c.dir, id, clientAddr(host, id), c.settings(id, host))
 	if err == nil {
 		err = n.Format()
 	}
 	if err != nil {
 		return err
 	}
-	n.Under, n.Log = host.Prefix(), c.logFile(fmt.Sprint("node", n.ID))
+	n.Under = host.Prefix()
+	n.Log = c.logFile(fmt.Sprint("node", id))
 	c.nodes = append(c.nodes, n)
-	if c.bottleneck == slowDisk && host != leader {
-		return (&zones.Disk{WriteRate: rates[slowDisk]}).Do(n.Start)
+	if c.bottleneck == slowDisk && id > 1 {
+		return (&zones.Disk{WriteRate: c.rate}).Do(n.Start)
 	}
 	return n.Start()
 }
 
 func (c *cluster) stop() {
+	for _, l := range c.loads {
+		l.stop()
+	}
+	if c.relay != nil {
+		_ = c.relay.Close()
+	}
 	if c.client != nil {
 		c.client.Close()
 	}
@@ -121,14 +176,13 @@ func (c *cluster) stop() {
 }
 
 // prepare creates a load's topic, and the quota of its client id.
-func (c *cluster) prepare(l *load, follower int32) error {
-	replicas := []int32{1, follower}
+func (c *cluster) prepare(l *load) error {
+	replicas := []int32{1, l.slowest.ID, int32(len(c.nodes))}[:c.replicas]
 	if c.bottleneck == quota {
-		replicas = replicas[:1]
 		err := retry(func(ctx context.Context) error {
 			results, err := kadm.NewClient(c.client).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 				Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &l.topic}},
-				Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(rates[quota])}},
+				Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(c.rate)}},
 			}})
 			if err != nil {
 				return err
@@ -142,6 +196,7 @@ func (c *cluster) prepare(l *load, follower int32) error {
 	req := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{{
 		Topic: l.topic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
+		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new(fmt.Sprint(c.minISR))}},
 	}}}
 	return retry(func(ctx context.Context) error {
 		resp, err := req.RequestWith(ctx, c.client.SeedBrokers()[0])

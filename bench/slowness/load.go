@@ -2,14 +2,13 @@ package main
 
 import (
 	"bufio"
-	_ "embed"
+	"cmp"
 	"errors"
-	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,38 +17,41 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// The two programs take the same arguments. They print "started", write records with the keys PRODUCER/NUMBER
-// until their input ends, and print how many were acknowledged and how many failed.
-var (
-	//go:embed testdata/producers.py
-	pythonProducers []byte
-	//go:embed testdata/Producers.java
-	javaProducers []byte
-)
-
 // load is some producers of one library that write to one partition.
 type load struct {
 	client    string
 	producers int
 	topic     string
+	slowest   *beside.Node // the replica at which the rate is measured
+
+	process *exec.Cmd
+	input   io.WriteCloser
+	output  *bufio.Reader
 
 	bytesPerSecond                float64
+	firstShrink                   time.Duration
 	shrinks, acknowledged, failed int
 	stored, duplicates, reordered int
 }
 
-func (l *load) report(b bottleneck, out *beside.Figures) {
-	name := fmt.Sprintf("%s, %d %s: ", b, l.producers, l.client)
-	out.Add(name+"rate", "% of the bottleneck", 0, 100*l.bytesPerSecond/float64(rates[b]))
+func (l *load) report(s scenario, out *beside.Figures) {
+	name := fmt.Sprintf("%s, %d %s: ", s.name, l.producers, l.client)
+	if s.offeredFor == 0 {
+		out.Add(name+"rate", "% of the bottleneck", 0, 100*l.bytesPerSecond/float64(s.rate))
+	}
 	out.Add(name+"ISR shrinks", "", 0, float64(l.shrinks))
+	if l.shrinks > 0 {
+		out.Add(name+"first shrink", "s", 0, l.firstShrink.Seconds())
+	}
+	out.Add(name+"acknowledged", "records", 0, float64(l.acknowledged))
 	out.Add(name+"duplicates", "records", 0, float64(l.duplicates))
 	out.Add(name+"out of order", "records", 0, float64(l.reordered))
 	out.Add(name+"failed", "records", 0, float64(l.failed))
 	out.Add(name+"missing", "records", 0, float64(max(l.acknowledged-l.stored, 0)))
 }
 
-// run measures the rate at the slowest replica.
-func (l *load) run(c *cluster, slowest *beside.Node) error {
+// start returns once the producers are ready.
+func (l *load) start(c *cluster) error {
 	cmd, err := l.command(c)
 	if err != nil {
 		return err
@@ -65,44 +67,46 @@ func (l *load) run(c *cluster, slowest *beside.Node) error {
 	if err := errors.Join(inputErr, outputErr, cmd.Start()); err != nil {
 		return err
 	}
-	lines := bufio.NewReader(output)
-	if _, err = lines.ReadString('\n'); err == nil {
-		l.watch(c, slowest)
-		_ = input.Close() // ends the program
-		_, err = fmt.Fscan(lines, &l.acknowledged, &l.failed)
+	l.process = cmd
+	l.input = input
+	l.output = bufio.NewReader(output)
+	_, err = l.output.ReadString('\n')
+	return err
+}
+
+func (l *load) stop() {
+	if l.process != nil {
+		_ = l.process.Process.Kill() // it may have exited
+		_ = l.process.Wait()
 	}
-	if err := errors.Join(err, cmd.Wait()); err != nil {
+}
+
+func (l *load) run(c *cluster) error {
+	_, err := fmt.Fprintln(l.input)
+	if err == nil {
+		l.watch(c)
+		_ = l.input.Close() // ends the program
+		_, err = fmt.Fscan(l.output, &l.acknowledged, &l.failed)
+	}
+	if err != nil {
 		return fmt.Errorf("%s (run with -logs to see its output): %w", l.topic, err)
 	}
 	return l.checkLog(c.nodes[0])
 }
 
-// command limits the offered rate to twice the bottleneck's, after a first burst that fills the clients' buffers.
-// A leader without its follower would otherwise take all of the machine.
-func (l *load) command(c *cluster) (*exec.Cmd, error) {
-	file, source := filepath.Join(c.dir, l.topic+".py"), pythonProducers
-	line := []string{"python3", file}
-	if l.client == "java" {
-		file, source = filepath.Join(c.dir, l.topic+".java"), javaProducers
-		line = []string{"java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", flag.Lookup("kafka-libs").Value.String() + "/*", file}
-	}
-	line = slices.Concat(c.network.Hosts[0].Prefix(), line,
-		[]string{c.nodes[0].Addr, l.topic, strconv.Itoa(l.producers), fmt.Sprint(2 * rates[c.bottleneck])})
-	return exec.Command(line[0], line[1:]...), os.WriteFile(file, source, 0o644)
-}
-
-func (l *load) watch(c *cluster, slowest *beside.Node) {
+func (l *load) watch(c *cluster) {
 	began, size := time.Now(), 0
 	for ; time.Since(began) < *duration; time.Sleep(time.Second) {
 		if now := c.isrSize(l.topic); now > 0 {
 			if now < size {
 				l.shrinks++
+				l.firstShrink = cmp.Or(l.firstShrink, time.Since(began))
 			}
 			size = now
 		}
 	}
 	var bytes int64
-	for _, file := range l.segments(slowest) {
+	for _, file := range l.segments(l.slowest) {
 		if info, err := os.Stat(file); err == nil {
 			bytes += info.Size()
 		}

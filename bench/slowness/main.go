@@ -1,86 +1,111 @@
-// Command slowness runs bulk producers against a slow link, a slow disk and a quota, beside Apache Kafka, and
-// counts what goes wrong besides the speed. bench/README.md has the method.
+// Command slowness runs the producers of five client libraries against slow and stalled followers and a
+// quota, beside Apache Kafka, and counts what goes wrong besides the speed. bench/README.md has the method.
 package main
 
 import (
-	"errors"
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
-// bottleneck is what limits the producers.
-type bottleneck string
-
-const (
-	slowLink bottleneck = "link"
-	slowDisk bottleneck = "disk"
-	quota    bottleneck = "quota"
-)
-
-// rates are in bytes per second.
-var rates = map[bottleneck]int64{slowLink: 2_000_000, slowDisk: 5_000_000, quota: 100_000}
-
 var (
-	bottlenecks = flag.String("bottlenecks", "link,disk,quota", "what to make slow; each gets a cluster, and all run at once")
-	clients     = flag.String("clients", "librdkafka,java", "the client libraries")
-	producers   = flag.String("producers", "1,50", "the numbers of producers on a partition")
-	duration    = flag.Duration("duration", 5*time.Minute, "how long the producers write")
+	bottlenecks = flag.String("bottlenecks", "follower,stall", "of "+scenarioNames()+"; each gets a cluster, and all run at once")
+	clients     = flag.String("clients", strings.Join(libraries, ","), "the client libraries")
+	producers   = flag.String("producers", "", "the numbers of producers on a partition (default: those of each bottleneck)")
+	valueBytes  = flag.Int("value-bytes", 0, "the size of a record's value (default: that of each bottleneck)")
+	duration    = flag.Duration("duration", 2*time.Minute, "how long the producers run")
 	logs        = flag.String("logs", "", "a directory that keeps the logs of servers and clients")
 )
 
-func main() { beside.Main(measure) }
-
-func measure(dir string, k *beside.Kind, out *beside.Figures) error {
-	k.Heap = "384m"
-	var running sync.WaitGroup
-	var clusters []*cluster
-	for name := range strings.SplitSeq(*bottlenecks, ",") {
-		c, err := newCluster(filepath.Join(dir, k.Name+"-"+name), k, bottleneck(name))
-		if err != nil {
-			return err
+func main() {
+	// The leader decides on appends and on the ISR. A JVM for each follower would exhaust a small
+	// machine, so Kafka's leaders get Ottla's followers, which replicate by Fetch.
+	var first *beside.Kind
+	beside.MainWithVariants(func(kinds []*beside.Kind) []*beside.Kind {
+		first = kinds[0]
+		return kinds
+	}, func(dir string, k *beside.Kind, out *beside.Figures) error {
+		if k.Name == "Kafka" {
+			return measure(dir, k, first, out)
 		}
-		clusters = append(clusters, c)
-	}
-	errs := make([]error, len(clusters))
-	for i, c := range clusters {
-		running.Go(func() { errs[i] = c.run() })
-	}
-	out.Turn() // the loads leave the CPUs mostly idle, so the systems run side by side
-	running.Wait()
-	for i, c := range clusters {
-		for _, l := range c.loads {
-			if errs[i] == nil {
-				l.report(c.bottleneck, out)
-			}
-		}
-	}
-	return errors.Join(errs...)
+		return measure(dir, k, k, out)
+	})
 }
 
-func newCluster(dir string, k *beside.Kind, b bottleneck) (*cluster, error) {
-	if rates[b] == 0 {
-		return nil, fmt.Errorf("-bottlenecks has %q; use link, disk or quota", b)
-	}
-	c := &cluster{dir: dir, kind: k, bottleneck: b}
-	for client := range strings.SplitSeq(*clients, ",") {
-		if client != "librdkafka" && client != "java" {
-			return nil, fmt.Errorf("-clients has %q; use librdkafka or java", client)
+func measure(dir string, leader, followers *beside.Kind, out *beside.Figures) error {
+	leader.Heap = "512m"
+	var clusters []*cluster
+	for name := range strings.SplitSeq(*bottlenecks, ",") {
+		c := &cluster{dir: filepath.Join(dir, leader.Name+"-"+name), kind: leader, followerKind: followers}
+		if err := c.plan(name); err != nil {
+			return err
 		}
+		defer c.stop()
+		clusters = append(clusters, c)
+	}
+	// The loads leave the CPUs mostly idle, so the systems run side by side, once all have started.
+	for _, step := range []func(*cluster) error{(*cluster).start, (*cluster).run} {
+		var running errgroup.Group
+		for _, c := range clusters {
+			running.Go(func() error { return step(c) })
+		}
+		out.Turn()
+		if err := running.Wait(); err != nil {
+			return err
+		}
+		out.Turn()
+	}
+	for _, c := range clusters {
+		for _, l := range c.loads {
+			l.report(c.scenario, out)
+		}
+	}
+	return nil
+}
+
+func scenarioNames() string {
+	var names []string
+	for _, s := range scenarios {
+		names = append(names, s.name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// plan gives the cluster its scenario and its loads.
+func (c *cluster) plan(name string) error {
+	i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == name })
+	if i < 0 {
+		return fmt.Errorf("-bottlenecks has %q; use %s", name, scenarioNames())
+	}
+	c.scenario = scenarios[i]
+	c.valueBytes = cmp.Or(*valueBytes, c.valueBytes)
+	if *producers != "" {
+		c.producers = nil
 		for text := range strings.SplitSeq(*producers, ",") {
 			count, err := strconv.Atoi(text)
 			if err != nil || count < 1 {
-				return nil, fmt.Errorf("-producers has %q; use positive numbers", text)
+				return fmt.Errorf("-producers has %q; use positive numbers", text)
 			}
+			c.producers = append(c.producers, count)
+		}
+	}
+	for client := range strings.SplitSeq(*clients, ",") {
+		if !slices.Contains(libraries, client) {
+			return fmt.Errorf("-clients has %q; use %s", client, strings.Join(libraries, ", "))
+		}
+		for _, count := range c.producers {
 			c.loads = append(c.loads, &load{client: client, producers: count, topic: fmt.Sprint(client, "-", count)})
 		}
 	}
-	return c, os.MkdirAll(dir, 0o755)
+	return os.MkdirAll(c.dir, 0o755)
 }

@@ -4,23 +4,26 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Bulk producers of the Java client with its defaults, apart from a smaller buffer for many; see load.go. */
+/** Producers of the Java client with its defaults, apart from a smaller buffer for many bulk producers; see clients.go. */
 public class Producers {
-    static final byte[] VALUE = new byte[4000];
     static final AtomicLong ACKNOWLEDGED = new AtomicLong(), FAILED = new AtomicLong();
 
     public static void main(String[] args) throws Exception {
         int count = Integer.parseInt(args[2]);
-        long buffer = count == 1 ? 32 << 20 : 2 << 20;
-        double recordsPerSecond = Double.parseDouble(args[3]) / VALUE.length / count;
+        byte[] value = new byte[Integer.parseInt(args[3])];
+        double recordsPerSecond = Double.parseDouble(args[4]);
+        long total = Long.parseLong(args[5]);
+        long buffer = count == 1 || total > 0 ? 32 << 20 : 2 << 20;
+        long burst = total > 0 ? 0 : buffer / value.length;
         Thread[] threads = new Thread[count];
         for (int i = 0; i < count; i++) {
             Map<String, Object> settings = Map.of("bootstrap.servers", args[0], "client.id", args[1], "buffer.memory", buffer);
             var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
             int id = i;
-            threads[i] = new Thread(() -> write(producer, args[1], id, buffer / VALUE.length, recordsPerSecond));
+            threads[i] = new Thread(() -> write(producer, args[1], id, value, burst, recordsPerSecond, total));
         }
-        System.out.println("started");
+        System.out.println("ready");
+        System.in.read();
         for (Thread thread : threads) {
             thread.start();
         }
@@ -29,13 +32,13 @@ public class Producers {
         Runtime.getRuntime().halt(0);
     }
 
-    static void write(KafkaProducer<byte[], byte[]> producer, String topic, int id, long burst, double recordsPerSecond) {
+    static void write(KafkaProducer<byte[], byte[]> producer, String topic, int id, byte[] value, long burst, double recordsPerSecond, long total) {
         long began = System.nanoTime();
-        for (long number = 0; ; number++) {
+        for (long number = 0; total == 0 || number < total; number++) {
             while (number > burst + (System.nanoTime() - began) / 1e9 * recordsPerSecond) {
-                java.util.concurrent.locks.LockSupport.parkNanos(100_000_000);
+                java.util.concurrent.locks.LockSupport.parkNanos(20_000_000);
             }
-            var record = new ProducerRecord<>(topic, 0, (id + "/" + number).getBytes(), VALUE);
+            var record = new ProducerRecord<>(topic, 0, (id + "/" + number).getBytes(), value);
             producer.send(record, (metadata, error) -> (error == null ? ACKNOWLEDGED : FAILED).incrementAndGet());
         }
     }

@@ -1,4 +1,4 @@
-"""Bulk producers of librdkafka with its defaults, apart from a smaller queue; see load.go."""
+"""Producers of librdkafka with its defaults; see clients.go."""
 
 import select
 import sys
@@ -6,32 +6,34 @@ import time
 
 from confluent_kafka import KafkaError, Message, Producer
 
-VALUE = bytes(4000)
-QUEUE_RECORDS = 2000
+BULK_QUEUE_RECORDS = 2000
 
 
-def main(server: str, topic: str, count: int, bytes_per_second: int) -> None:
+def main(server: str, topic: str, count: int, value: bytes, records_per_second: float, total: int) -> None:
     results = {"acknowledged": 0, "failed": 0}
 
     def on_delivery(error: KafkaError | None, _: Message) -> None:
         results["failed" if error else "acknowledged"] += 1
 
-    queue = QUEUE_RECORDS * 5 if count == 1 else QUEUE_RECORDS
-    settings = {"bootstrap.servers": server, "client.id": topic, "queue.buffering.max.messages": queue}
+    burst = 0 if total else BULK_QUEUE_RECORDS * (5 if count == 1 else 1)
+    queue = total or burst
+    settings = {"bootstrap.servers": server, "client.id": topic}
     producers = [Producer(settings) for _ in range(count)]
     numbers = [0] * count
-    print("started", flush=True)
+    print("ready", flush=True)
+    sys.stdin.readline()
     began = time.monotonic()
-    while not select.select([sys.stdin], [], [], 0.1)[0]:
-        allowed = queue + (time.monotonic() - began) * bytes_per_second / len(VALUE) / count
+    while not select.select([sys.stdin], [], [], 0.02)[0]:
+        allowed = burst + (time.monotonic() - began) * records_per_second
+        allowed = min(allowed, total or allowed)
         for i, producer in enumerate(producers):
             producer.poll(0)
             while numbers[i] < allowed and len(producer) < queue:
-                producer.produce(topic, VALUE, f"{i}/{numbers[i]}", partition=0, on_delivery=on_delivery)
+                producer.produce(topic, value, f"{i}/{numbers[i]}", partition=0, on_delivery=on_delivery)
                 numbers[i] += 1
     print(results["acknowledged"], results["failed"], flush=True)
     for producer in producers:
         producer.purge(blocking=False)
 
 
-main(sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4]))
+main(sys.argv[1], sys.argv[2], int(sys.argv[3]), bytes(int(sys.argv[4])), float(sys.argv[5]), int(sys.argv[6]))
