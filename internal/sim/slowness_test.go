@@ -37,7 +37,7 @@ func TestBulkProducersSlowDown(t *testing.T) {
 	small := producerPlan{clientLibrary: librdkafka, batchBytes: 500, unacked: 64}
 	for name, p := range map[string]slownessPlan{
 		"one on a slow link":           {bottleneck: slowLink, rates: []int{300_000}, phase: time.Minute, producers: 1, producer: bulk},
-		"one that gets a quota":        {bottleneck: clientQuota, rates: []int{100_000}, phase: 150 * time.Second, startsFast: true, producers: 1, producer: bulk},
+		"one with a quota":             {bottleneck: clientQuota, rates: []int{100_000}, phase: 150 * time.Second, producers: 1, producer: bulk},
 		"while a follower is replaced": {bottleneck: slowFsyncs, rates: []int{0}, phase: 10 * time.Second, producers: 4, producer: small},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -50,6 +50,23 @@ func TestBulkProducersSlowDown(t *testing.T) {
 			r.must(r.checkNoRetries())
 		})
 	}
+}
+
+// A receive buffer that kept its size would hold requests for longer than their timeout.
+func TestAFastProducerThatGetsAQuotaNeedsNoRetry(t *testing.T) {
+	r := slownessPlan{
+		seed: 1, bottleneck: clientQuota, topics: 1, replicas: []int32{1, 2}, streaming: true, producers: 1,
+		producer: producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 16, burstBytes: 10_000_000, bytesPerSecond: 1},
+	}.start(t)
+	r.SetShape("client", "b1", envsim.Shape{BytesPerSecond: 100_000_000})
+	r.startProducers()
+	p := r.producers[0]
+	r.await("the fast writes", time.Second, func() bool { return p.acked == 10 })
+	r.setRate(100_000)
+	p.burstBytes += 9_000_000
+	r.await("the throttled writes", 3*time.Minute, func() bool { return p.acked == 19 })
+	r.must(r.checkNoRetries())
+	r.must(r.checkRecords())
 }
 
 // bottleneck is what limits the producers of a seed.
@@ -291,9 +308,9 @@ func (r *slownessRun) play() error {
 			}
 		}
 	}
-	err := errors.Join(checkRate(r.moved()-before, capacity), r.checkBystanders())
-	if copied := r.logEnd(2, "copied"); copied < int64(copiedBatches) {
-		err = errors.Join(err, fmt.Errorf("the copy has %d of %d batches, which is less than a fair share", copied, copiedBatches))
+	err := r.checkBystanders()
+	if p.producers == 1 { // many can overload the follower, as on Kafka
+		err = errors.Join(err, checkRate(r.moved()-before, capacity), r.checkCopy(copiedBatches))
 	}
 	return errors.Join(err, r.finish())
 }
@@ -351,6 +368,13 @@ func (p slownessPlan) reachableRate(rate int) float64 {
 		roundTrips *= 3
 	}
 	return inFlight / (roundTrips.Seconds() + inFlight/float64(rate))
+}
+
+func (r *slownessRun) checkCopy(batches int) error {
+	if copied := r.logEnd(2, "copied"); copied < int64(batches) {
+		return fmt.Errorf("the copy has %d of %d batches, which is less than a fair share", copied, batches)
+	}
+	return nil
 }
 
 func checkRate(moved int64, capacity float64) error {
