@@ -25,11 +25,14 @@ type clientLibrary struct {
 	obeysThrottles bool
 }
 
+// autotunedSendBytes is the most that ss shows in a full send buffer of 4 MiB. The rest is overhead.
+const autotunedSendBytes = 3_410_000
+
 var (
 	javaClient = clientLibrary{256 << 10, 5, 30 * time.Second, 30 * time.Second, true}
-	librdkafka = clientLibrary{4 << 20, 1_000_000, 30 * time.Second, 60 * time.Second, false}
-	sarama     = clientLibrary{4 << 20, 5, 10 * time.Second, 30 * time.Second, true}
-	kafkaJS    = clientLibrary{4 << 20, 1_000_000, 30 * time.Second, 30 * time.Second, true}
+	librdkafka = clientLibrary{autotunedSendBytes, 1_000_000, 30 * time.Second, 60 * time.Second, false}
+	sarama     = clientLibrary{autotunedSendBytes, 5, 10 * time.Second, 30 * time.Second, true}
+	kafkaJS    = clientLibrary{autotunedSendBytes, 1_000_000, 30 * time.Second, 30 * time.Second, true}
 )
 
 // producerPlan describes a bulkProducer.
@@ -102,8 +105,7 @@ func (p *bulkProducer) connect() {
 func (p *bulkProducer) isDone() bool { return p.acked == len(p.batches) || p.err != nil }
 
 func (p *bulkProducer) Opened(env.Conn) {
-	p.isReady = true
-	p.pump()
+	p.send(protocol.NewApiVersionsRequest(), 0, 0)
 }
 
 func (p *bulkProducer) send(req protocol.Request, version int16, recordBytes int) {
@@ -191,6 +193,10 @@ func (p *bulkProducer) Message(c env.Conn, b *env.Buffer) {
 		return
 	}
 	defer p.pump()
+	if !p.isReady {
+		p.isReady = true
+		return
+	}
 	var header protocol.ResponseHeader
 	var resp protocol.ProduceResponse
 	d := wire.NewDecoder(b.B)

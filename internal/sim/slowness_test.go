@@ -38,6 +38,7 @@ func TestBulkProducersSlowDown(t *testing.T) {
 	for name, p := range map[string]slownessPlan{
 		"one on a slow link":           {bottleneck: slowLink, rates: []int{300_000}, phase: time.Minute, producers: 1, producer: bulk},
 		"one with a quota":             {bottleneck: clientQuota, rates: []int{100_000}, phase: 150 * time.Second, producers: 1, producer: bulk},
+		"one that gets a quota":        {bottleneck: clientQuota, rates: []int{100_000}, phase: 150 * time.Second, startsFast: true, producers: 1, producer: bulk},
 		"while a follower is replaced": {bottleneck: slowFsyncs, rates: []int{0}, phase: 10 * time.Second, producers: 4, producer: small},
 	} {
 		t.Run(name, func(t *testing.T) {
