@@ -21,7 +21,8 @@ import (
 )
 
 // cluster has one bottleneck for each of its loads. Node 1 is the controller and leads all topics, and the
-// clients and the healthy follower run on its host. Each load has a slow follower on a host of its own.
+// clients and the healthy follower run on its host. Each load has a slow follower on a host of its own,
+// but all share one that stalls: a leader that most followers cannot reach would be demoted.
 type cluster struct {
 	scenario
 	dir                string
@@ -47,7 +48,7 @@ func (c *cluster) start() error {
 		return err
 	}
 	for i, l := range c.loads {
-		l.slowest = c.nodes[min(i+1, len(c.nodes)-1)]
+		l.slowest = c.nodes[min(i+1, len(c.network.Hosts)-1)]
 		if err := c.prepare(l); err != nil {
 			return err
 		}
@@ -71,7 +72,9 @@ func (c *cluster) run() error {
 
 func (c *cluster) startNetwork() (err error) {
 	hosts := 1
-	if c.replicas > 1 {
+	if c.bottleneck == stall {
+		hosts++
+	} else if c.replicas > 1 {
 		hosts += len(c.loads)
 	}
 	c.network, err = zones.New(hosts)

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	bottlenecks = flag.String("bottlenecks", "follower,stall", "of "+scenarioNames()+"; each gets a cluster, and all run at once")
+	bottlenecks = flag.String("bottlenecks", "follower", "of "+scenarioNames()+"; each gets a cluster, and all run at once")
 	clients     = flag.String("clients", strings.Join(libraries, ","), "the client libraries")
 	producers   = flag.String("producers", "", "the numbers of producers on a partition (default: those of each bottleneck)")
 	valueBytes  = flag.Int("value-bytes", 0, "the size of a record's value (default: that of each bottleneck)")
