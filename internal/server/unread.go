@@ -98,7 +98,10 @@ func (conn *connection) checkUnread() {
 	buffer, now := conn.socket.(env.ReceiveBuffer), conn.server.env.Monotonic()
 	s := socketState{arrived: buffer.Arrived(), isReceiving: now-conn.socket.LastProgress() < unreadInterval}
 	limit, goesOn := conn.unread.check(now, s)
-	buffer.LimitReceiveBuffer(cmp.Or(limit, conn.server.quotaBuffer(client)))
+	if forQuota := conn.server.quotaBuffer(client); forQuota > 0 {
+		limit = min(cmp.Or(limit, forQuota), forQuota)
+	}
+	buffer.LimitReceiveBuffer(limit)
 	if goesOn || isSlowed {
 		conn.server.env.AfterFunc(unreadInterval, conn.checkUnread)
 	} else {
@@ -116,8 +119,9 @@ func (conn *connection) setClient() {
 	conn.mu.Lock()
 	conn.lastClient = client
 	conn.mu.Unlock()
-	if buffer, ok := conn.socket.(env.ReceiveBuffer); ok && !conn.unread.isWatched.Load() {
-		buffer.LimitReceiveBuffer(conn.server.quotaBuffer(client))
+	limit := conn.server.quotaBuffer(client)
+	if buffer, ok := conn.socket.(env.ReceiveBuffer); ok && (limit > 0 || !conn.unread.isWatched.Load()) {
+		buffer.LimitReceiveBuffer(limit)
 	}
 }
 
