@@ -113,6 +113,17 @@ func TestSmallRecordsDoNotQueueAtAFollowerWithSlowWrites(t *testing.T) {
 	}
 }
 
+// slowestSmallWrite gives each write its own connection, because one with slow responses takes its requests in turn.
+func (r *streamRun) slowestSmallWrite(topic string, records int, pause time.Duration) time.Duration {
+	var times []time.Duration
+	for i := range records {
+		r.writeOn(fmt.Sprint("producer", i), topic, "k", -1, 100, func(d time.Duration) { times = append(times, d) })
+		r.RunFor(pause)
+	}
+	r.await("the last response", 10*time.Second, func() bool { return len(times) == records })
+	return slices.Max(times)
+}
+
 func TestABacklogOnASlowLinkIsNoWorseThanWithFetch(t *testing.T) {
 	type outcome struct{ slowestWrite, backlog time.Duration }
 	for _, c := range []struct {
@@ -136,7 +147,7 @@ func TestABacklogOnASlowLinkIsNoWorseThanWithFetch(t *testing.T) {
 			if c.areCopies {
 				r.assign(topics[0], 1, 2)
 			}
-			o.slowestWrite = slices.Max(r.latencies("small", 20, 130*time.Millisecond))
+			o.slowestWrite = r.slowestSmallWrite("small", 20, 130*time.Millisecond)
 			r.await("the end of the backlog", time.Minute, func() bool { return r.replicated(topics) == records })
 			o.backlog = r.Now() - began
 			return o

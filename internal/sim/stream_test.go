@@ -106,6 +106,10 @@ func (r *streamRun) streams() (n int, bytesInFlight int64) {
 
 // write sends one record, and calls done with the time that it took.
 func (r *streamRun) write(topic, key string, acks int16, valueBytes int, done func(time.Duration)) {
+	r.writeOn(fmt.Sprint(topic, acks), topic, key, acks, valueBytes, done)
+}
+
+func (r *streamRun) writeOn(connection, topic, key string, acks int16, valueBytes int, done func(time.Duration)) {
 	b := record.NewBuilder(0, record.None)
 	b.Append(r.client.Now().UnixMilli(), []byte(key), make([]byte, valueBytes))
 	batch, err := b.Build()
@@ -115,7 +119,7 @@ func (r *streamRun) write(topic, key string, acks int16, valueBytes int, done fu
 	}}
 	began := r.Now()
 	r.client.Do("write", func() {
-		r.send(fmt.Sprint(topic, acks), r.broker(1), req, 9, func(resp protocol.Response, err error) {
+		r.send(connection, r.broker(1), req, 9, func(resp protocol.Response, err error) {
 			if err == nil && resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode == kerr.None {
 				done(r.Now() - began)
 			}
