@@ -89,6 +89,7 @@ type Broker struct {
 	onFault   func(error)
 
 	img              atomic.Pointer[image.Image]
+	applied          atomic.Pointer[image.Image] // the last img that the replicas have applied
 	publisher        *publisher
 	replicas         *replica.Manager
 	replicaPublisher ReplicaPublisher
@@ -123,11 +124,12 @@ func New(d Deps) *Broker {
 		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,
 	}
 	b.img.Store(image.Empty)
+	b.applied.Store(image.Empty)
 	b.newLeaders.env = d.Env
 	b.lifecycle = lifecycle.New(lifecycle.Options{
 		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
 		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, OnRegistered: d.OnRegistered,
-		Channel: d.Lifecycle, MetadataOffset: d.MetadataOffset, Image: b.Image, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
+		Channel: d.Lifecycle, MetadataOffset: d.MetadataOffset, Image: b.applied.Load, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
 	})
 	// A replica cannot be elected until the controller knows its directory, so the broker reports
 	// its directory assignments before it asks to be unfenced.

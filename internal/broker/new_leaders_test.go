@@ -109,3 +109,24 @@ func TestABatchCannotOvertakeTheFirstOfAPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestAStartEndsAfterTheReplicasHaveAppliedTheUnfencing(t *testing.T) {
+	n := newNode(t)
+	checked := false
+	n.broker.replicaPublisher = slowReplicas{n.told, func() {
+		if b := n.broker.Image().Cluster.Broker(1); b == nil || b.Fenced {
+			return
+		}
+		n.world.RunFor(200 * time.Millisecond)
+		checked = true
+		if n.started {
+			t.Error("the broker has started before its replicas know that they lead")
+		}
+	}}
+	n.start()
+	n.node.Do("elect", func() { n.quorum.elect(1) })
+	n.world.RunFor(time.Second)
+	if !checked || !n.started {
+		t.Errorf("unfenced: %t, started: %t", checked, n.started)
+	}
+}

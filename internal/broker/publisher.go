@@ -47,6 +47,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 		b.replicaPublisher.Apply(d, img)
 	}
 	b.newLeaders.end()
+	b.applied.Store(img)
 	b.coordinators.OnMetadataUpdate(d, img)
 	b.autoCreator.OnMetadataUpdate(img)
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {

@@ -83,7 +83,8 @@ type Options struct {
 	Channel channel.Sender
 	// MetadataOffset returns the offset of the last metadata record that the node has loaded.
 	MetadataOffset func() int64
-	// Image returns the image from which the broker serves clients.
+	// Image returns the last image that the replicas have applied. A broker that has started thus
+	// leads the partitions that it got when it was unfenced.
 	Image func() *image.Image
 	// OnCaughtUp, if set, is called once, when the node has loaded the broker's own registration.
 	OnCaughtUp func()
