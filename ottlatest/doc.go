@@ -31,6 +31,9 @@
 //		...
 //	})
 //
+// The clock stands still while a goroutine waits for a mutex. With franz-go, run
+// "go test -tags synctests", which replaces its mutexes with channels.
+//
 // # Waits
 //
 // A method that waits for the cluster gives up after one minute, or after ten virtual minutes in a
