@@ -65,7 +65,7 @@ func (c *Cluster) await(operation string, try func(*client) error) {
 
 // send sends a request to a node and waits for the response.
 func send[P protocol.Response](k *client, n *Node, req protocol.Request) (resp P, _ error) {
-	if err := k.c.checkBubble(); err != nil {
+	if err := k.c.checkReachable(); err != nil {
 		return resp, err
 	}
 	conn := k.conns[n]
@@ -166,31 +166,4 @@ func (k *client) leader(p partition) (*Node, error) {
 		return nil, fmt.Errorf("the leader of %s, broker %d, is not responsive", p, n.ID())
 	}
 	return n, nil
-}
-
-// The special timestamps of ListOffsets, and the isolation level of all reads.
-const (
-	latest        = -1
-	earliest      = -2
-	readCommitted = 1
-)
-
-// listOffset returns the partition's earliest offset, or its last stable offset.
-func (k *client) listOffset(leader *Node, p partition, timestamp int64) (int64, error) {
-	req := &protocol.ListOffsetsRequest{ReplicaId: -1, IsolationLevel: readCommitted}
-	req.Topics = []protocol.ListOffsetsRequestListOffsetsTopic{{
-		Name: p.topic,
-		Partitions: []protocol.ListOffsetsRequestListOffsetsPartition{
-			{PartitionIndex: p.PartitionIndex, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: timestamp},
-		},
-	}}
-	resp, err := send[*protocol.ListOffsetsResponse](k, leader, req)
-	if err != nil {
-		return 0, err
-	}
-	result := resp.Topics[0].Partitions[0]
-	if err := kerr.FromCode(result.ErrorCode); err != nil {
-		return 0, fmt.Errorf("node %d, %s: %w", leader.ID(), p, err)
-	}
-	return result.Offset, nil
 }

@@ -36,6 +36,7 @@ func (c *Cluster) AwaitConsumed(group, topic string) {
 	c.t.Helper()
 	operation := fmt.Sprintf("wait until group %s has consumed %s", group, topic)
 	c.awaitMarkers(operation)
+	c.awaitReplication(topic)
 	c.await(operation, func(k *client) error {
 		lagErr := k.checkConsumed(group, topic)
 		if lagErr == nil {

@@ -80,6 +80,29 @@ func TestBubbleReadsFollowTransactions(t *testing.T) {
 	}, ottlatest.Brokers(3))
 }
 
+func TestBubbleReadsFollowLeaderAcks(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		client := connect(t, c, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		produce(t, client, "a")
+		leader := c.Leader("orders", 0)
+		follower := others(c, leader)[0]
+		follower.CutOff(leader)
+		produce(t, client, "b")
+		time.AfterFunc(100*time.Millisecond, follower.Reconnect)
+		wantValues(t, c.Records("orders"), "a", "b")
+
+		follower.CutOff(leader)
+		produce(t, client, "c")
+		wantValues(t, c.Records("orders"), "a", "b")
+	}, ottlatest.Brokers(3))
+}
+
+func TestTCPClusterServesABubble(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Topic("orders", 1))
+	synctest.Test(t, func(*testing.T) { c.AwaitISR("orders", 0, c.Leader("orders", 0)) })
+}
+
 func TestBubbleGroupTypes(t *testing.T) {
 	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
 		for group, opts := range map[string][]kgo.Opt{
@@ -107,7 +130,11 @@ func TestFailedWaitsSayWhatTheySaw(t *testing.T) {
 		wantFatal(t, `the consumer group is Stable with 1 members ["ada"]`, func(t testing.TB) { c.For(t).AwaitGroupStable("baristas", 2) })
 		wantFatal(t, "orders-0 has 2 records and no committed offset; the group does not exist",
 			func(t testing.TB) { c.For(t).AwaitConsumed("typo", "orders") })
-		wantFatal(t, "the topic has 2 committed records", func(t testing.TB) { c.For(t).AwaitRecords("orders", 3) })
+		till := connect(t, c, kgo.TransactionalID("till"), kgo.TransactionTimeout(15*time.Minute))
+		must(t, till.BeginTransaction())
+		produce(t, till, "a")
+		wantFatal(t, "the topic has 2 committed records; orders-0 has an open transaction at offset 2",
+			func(t testing.TB) { c.For(t).AwaitRecords("orders", 3) })
 	})
 }
 

@@ -29,7 +29,8 @@ type Header struct {
 }
 
 // Records returns the records that a topic has now, sorted by partition and offset. Like a
-// read_committed consumer, it skips aborted transactions and stops at the first open one.
+// read_committed consumer, it skips aborted transactions and stops at the first open one. It first
+// gives responsive followers up to three seconds to copy what was written with acks=1.
 func (c *Cluster) Records(topic string) []Record {
 	c.t.Helper()
 	c.requirePartition("read "+topic, topic, 0)
@@ -46,6 +47,7 @@ func (c *Cluster) AwaitRecords(topic string, n int) []Record {
 func (c *Cluster) awaitRecords(operation, topic string, n int) (records []Record) {
 	c.t.Helper()
 	c.awaitMarkers(operation)
+	c.awaitReplication(topic)
 	c.await(operation, func(k *client) error {
 		partitions, err := k.partitions(topic)
 		if err != nil {
@@ -60,11 +62,21 @@ func (c *Cluster) awaitRecords(operation, topic string, n int) (records []Record
 			records = append(records, read...)
 		}
 		if len(records) < n {
-			return fmt.Errorf("the topic has %d committed records", len(records))
+			return k.shortageError(partitions, len(records))
 		}
 		return nil
 	})
 	return records
+}
+
+// shortageError reports how many records a topic has, and the first reason why it hides others.
+func (k *client) shortageError(partitions []partition, count int) error {
+	for _, p := range partitions {
+		if err := k.checkReadable(p); err != nil {
+			return fmt.Errorf("the topic has %d committed records; %w", count, err)
+		}
+	}
+	return fmt.Errorf("the topic has %d committed records", count)
 }
 
 // awaitMarkers waits for the markers of the transactions that have already ended. A coordinator
@@ -118,11 +130,11 @@ func (k *client) read(p partition, from int64) ([]Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, err := k.listOffset(leader, p, earliest)
+	start, err := k.listOffset(leader, p, logStartOffset)
 	if err != nil {
 		return nil, err
 	}
-	end, err := k.listOffset(leader, p, latest)
+	end, err := k.listOffset(leader, p, lastStableOffset)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,8 @@ func New(opts ...Option) (*Cluster, error) {
 
 // For returns a handle on the same cluster whose methods fail t. Use it in tests and subtests that
 // share a cluster. When t ends, the faults that it added with [Cluster.Inject] are removed. Topics,
-// groups and the faults of nodes remain.
+// groups and the faults of nodes remain. A fault affects the clients of all tests, so parallel tests
+// should limit theirs to a topic of their own.
 //
 // Each handle has its own *Node values, so compare the nodes of different handles by ID.
 func (c *Cluster) For(t testing.TB) *Cluster {

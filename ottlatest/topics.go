@@ -75,7 +75,7 @@ func (k *client) checkUsable(n *Node, t topic) error {
 		if p.LeaderId != n.ID() {
 			continue
 		}
-		if _, err := k.listOffset(n, p, latest); err != nil {
+		if _, err := k.listOffset(n, p, lastStableOffset); err != nil {
 			return err
 		}
 	}

@@ -22,6 +22,14 @@ func (c *Cluster) checkBubble() error {
 	return nil
 }
 
+// checkReachable is checkBubble for requests, which can leave a bubble over TCP.
+func (c *Cluster) checkReachable() error {
+	if c.memory == nil {
+		return nil
+	}
+	return c.checkBubble()
+}
+
 // timeout bounds each wait. In a bubble it outlasts the default timeouts of groups and transactions.
 func (c *Cluster) timeout() time.Duration {
 	if c.inBubble {
@@ -50,7 +58,7 @@ func (p permanent) Unwrap() error { return p.error }
 // retry calls try until it returns nil or a permanent error, or until the timeout. It polls less
 // often as the wait grows, so it returns at most 2% late.
 func (c *Cluster) retry(operation string, try func() error) error {
-	if err := c.checkBubble(); err != nil {
+	if err := c.checkReachable(); err != nil {
 		return err
 	}
 	began := time.Now()

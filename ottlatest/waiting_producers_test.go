@@ -12,8 +12,8 @@ import (
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
-// One request for the frozen follower is appended, and the others wait in front of the log. Any one of them
-// would use up the memory for requests.
+// Each request that waits for the frozen follower would use up the memory for requests, if it kept its
+// records after the append.
 func TestProducersThatWaitForAFollowerLeaveTheMemoryToOthers(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Controllers(1), ottlatest.Brokers(2), ottlatest.Setting("queued.max.request.bytes", "500000"),
