@@ -148,6 +148,8 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 	def.Client, def.Throttle = *cmp.Or(spec.Client, &def.Client), *cmp.Or(spec.Throttle, &def.Throttle)
 	def.Topics, def.Groups = *cmp.Or(spec.Topics, &def.Topics), *cmp.Or(spec.Groups, &def.Groups)
 	def.Exclude, def.Connections = *cmp.Or(spec.Exclude, &def.Exclude), *cmp.Or(spec.Connections, &def.Connections)
+	def.SkipsHidden = *cmp.Or(spec.SkipsHidden, &def.SkipsHidden)
+	def.AcceptsDamage = def.AcceptsDamage || spec.AcceptsDamage
 	_, topicErr := def.TopicFilter()
 	_, groupErr := ledger.Pattern(def.Groups)
 	switch {
@@ -181,7 +183,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 	def.Failback = def.Failback || spec.Failback
 	back := &failback{s: s, mirror: spec.Mirror}
 	change := ledger.Change{Mirror: spec.Mirror, Before: before, ValidateOnly: true}
-	var plan api.Plan
+	plan := api.Plan{AcceptsDamage: def.AcceptsDamage}
 	var l *link
 	var metadata *source.Metadata
 	var fresh []string
@@ -255,6 +257,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			for _, t := range change.Topics {
 				plan.Topics = append(plan.Topics, api.PlannedTopic{
 					Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, IsTiered: t.Settings[tieredSetting] != "",
+					WantedReplicas: s.wantedReplicas(metadata.Topics[t.Name]),
 				})
 			}
 			if def.ACLs {

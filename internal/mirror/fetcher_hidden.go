@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -21,12 +22,6 @@ func (p *partition) tail() (tail source.Tail, mayBeHidden bool) {
 		return tail, err == nil
 	}
 	tail.LastTimestamp = max(last.MaxTimestamp(), record.NoTimestamp)
-	if log := p.replica.Log(); log != nil && source.IsFiller(last) {
-		// The filler was written only because the record before it had the highest timestamp.
-		if highest, ok, _ := log.MaxTimestamp(); ok {
-			tail.LastTimestamp = highest.Timestamp
-		}
-	}
 	// Only compaction can hide an offset that had a record.
 	return tail, p.step != comparing || source.IsFiller(last) || p.isCompacted()
 }
@@ -36,7 +31,16 @@ func (p *partition) isAwaitingResponse() bool {
 	return p.session.isListed && !p.session.isDirty && p.job == noJob
 }
 
-// probeStalled fills the last offsets of partitions if the source has no batch for them.
+// limitation says why the partition is copied slowly or not at all, although no request fails.
+func (p *partition) limitation() string {
+	if p.withheld == nil || p.withheld.Offset != p.offset || p.offset >= p.sourceEnd {
+		return p.fetcher.limitation()
+	}
+	return fmt.Sprintf("the source returns no records for offsets %d to %d; if it hides offsets from consumers, as Redpanda does, "+
+		"run ottla mirror alter --mirror %s --skip-hidden-offsets", p.offset, p.sourceEnd-1, p.m.name)
+}
+
+// probeStalled finds the partitions for whose last offsets the source has no batch, and fills those if it may.
 func (f *fetcher) probeStalled() {
 	now := f.m.s.Env.Monotonic()
 	if f.isProbing || now < f.nextProbe {
@@ -65,7 +69,11 @@ func (f *fetcher) probeStalled() {
 		f.isProbing = false
 		for i, p := range stalled {
 			if d := filled[p.name]; d != nil && p.fetcher == f && p.isAwaitingResponse() && p.offset == tails[i].Offset && p.sourceEpoch == tails[i].LeaderEpoch {
-				f.deliver(p, d, sentMs)
+				if f.m.def.SkipsHidden {
+					f.deliver(p, d, sentMs)
+				} else {
+					p.withheld = &tails[i]
+				}
 			}
 		}
 	})

@@ -54,6 +54,7 @@ type partition struct {
 	syncedMs     int64
 	lastCopy     time.Duration
 	lastProducer int64
+	withheld     *source.Tail // the last one that seemed hidden and was not filled, or nil
 
 	audit       *audit       // set while the step is auditing
 	restoration *restoration // the result of the last audit, or nil

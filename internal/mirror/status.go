@@ -37,11 +37,11 @@ func (p *partition) state() (state, cause string) {
 	case p.audit != nil:
 		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
-		return api.Starting, p.fetcher.limitation()
+		return api.Starting, p.limitation()
 	case p.replica.IsUnderMinISR():
 		return api.Copying, "the destination has fewer in-sync replicas than min.insync.replicas, so it commits no record"
 	}
-	return api.Copying, p.fetcher.limitation()
+	return api.Copying, p.limitation()
 }
 
 // lag returns the offsets that are not committed here, or -1, and how long ago the partition was last complete.
@@ -180,7 +180,7 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 	d := api.Mirror{
 		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
 		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
-		Upstream: m.def.Upstream, ExcludePattern: m.def.Exclude,
+		Upstream: m.def.Upstream, ExcludePattern: m.def.Exclude, SkipsHidden: m.def.SkipsHidden, AcceptsDamage: m.def.AcceptsDamage,
 		IsSecured:  !strings.EqualFold(cmp.Or(config.Trim(m.def.Client["security.protocol"]), config.Plaintext), config.Plaintext),
 		CopiesACLs: m.def.ACLs, CopiedACLs: m.copiedACLs(), LocalRetentionMs: m.def.LocalRetentionMs,
 	}

@@ -38,7 +38,7 @@ func (p *Partition) RemoteOnly() (catalog.Spans, error) {
 	return p.m.cfg.Tier.RemoteOnly(p.RemoteID(), log)
 }
 
-// ProbeRemote checks that the store has the oldest and the newest of those segments. done runs on any goroutine.
+// ProbeRemote checks that the store has those segments. done runs on any goroutine.
 func (p *Partition) ProbeRemote(done func(error)) {
 	spans, err := p.RemoteOnly()
 	if len(spans) == 0 {

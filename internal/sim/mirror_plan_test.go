@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,14 +24,27 @@ func TestPromotionAwaitsALostRemoteTier(t *testing.T) {
 	r.expectSameValues(0, 20) // fills the cache
 	r.expectFinding("tiered records", false)
 	r.expectFinding("[retention]", false)
+	for end := int64(40); end <= 60; end += 20 {
+		r.fillSource(20)
+		r.awaitRemote(r.dst, end)
+	}
+	objects := r.Bucket().Objects
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(key string) bool { return !strings.HasPrefix(key, "mirror/") })
+	r.expect(len(keys) >= 9, "no segment lies between two others: %v", keys)
+	for _, key := range keys {
+		body := objects[key]
+		delete(objects, key)
+		r.expectFinding(key, true)
+		objects[key] = body
+	}
 	maps.DeleteFunc(r.Bucket().Objects, func(key string, _ []byte) bool { return strings.HasPrefix(key, "mirror/") })
 	r.staysRefused(api.Promotion{}, "cannot read the tiered records of t-0")
 	r.expectFinding("ottla topics --delete --topic t", true)
 	r.deleteTopic(r.dst, "t")
 	r.RunFor(10 * time.Second)
-	r.awaitRemote(r.dst, 20)
+	r.awaitRemote(r.dst, 60)
 	r.promote(api.Promotion{})
-	r.expectSameValues(0, 20)
+	r.expectSameValues(0, 60)
 }
 
 func TestPromotionAfterAClientHasRecreatedAnEarlierWave(t *testing.T) {
@@ -40,6 +54,11 @@ func TestPromotionAfterAClientHasRecreatedAnEarlierWave(t *testing.T) {
 	r.must(r.src.createTopic("t", 1, 1))
 	r.RunFor(time.Second)
 	r.expectFindings(api.Cutover{}, "without records")
+	r.deleteTopic(r.src, "t")
+	r.RunFor(time.Second)
+	r.expectFinding("re-created", false)
+	r.must(r.src.createTopic("t", 1, 1))
+	r.RunFor(time.Second)
 	r.produce(r.src, "t", "late=1")
 	r.expectFindings(api.Cutover{}, "!--exclude")
 	r.must(r.alterMirror(api.Spec{Exclude: new("t")}))

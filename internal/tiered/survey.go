@@ -2,6 +2,8 @@ package tiered
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
@@ -29,13 +31,30 @@ func (m *Manager) RemoteOnly(id catalog.PartitionID, log *storage.Log) (spans ca
 	return spans, nil
 }
 
-// Probe reads from the first and the last of some segments. It bypasses the cache, which may
-// outlive their objects. done runs on any goroutine.
+// Probe checks that the store lists every object of a partition's segments, and lets the broker read
+// the first. It bypasses the cache, which may outlive the objects. done runs on any goroutine.
 func (m *Manager) Probe(spans catalog.Spans, done func(error)) {
-	if len(spans) > 2 {
-		spans = catalog.Spans{spans[0], spans[len(spans)-1]}
+	first := spans[0].Segment
+	m.store.List(m.layout.Prefix(first.PartitionID), func(stored []string, err error) {
+		if err == nil {
+			err = m.checkListed(spans, stored)
+		}
+		if err != nil {
+			done(err)
+			return
+		}
+		m.store.ReadAt(m.layout.Keys(first)[0], make([]byte, 1), 0, done)
+	})
+}
+
+func (m *Manager) checkListed(spans catalog.Spans, sortedKeys []string) error {
+	for _, s := range spans {
+		for _, key := range m.layout.Keys(s.Segment) {
+			isOptional := s.TxnIndexEmpty && strings.HasSuffix(key, ".txnindex")
+			if _, isStored := slices.BinarySearch(sortedKeys, key); !isStored && !isOptional {
+				return fmt.Errorf("object %s, for offsets %d to %d, is missing", key, s.From, s.To-1)
+			}
+		}
 	}
-	forEach(spans, func(s catalog.Span, done func(error)) {
-		m.store.ReadAt(m.layout.Keys(s.Segment)[0], make([]byte, 1), 0, done)
-	}, done)
+	return nil
 }

@@ -162,6 +162,10 @@ func TestLastOffsetWithoutABatch(t *testing.T) {
 	w.produce(0, "a")
 	w.produceAt("fence", earlier)
 	w.expect("create --topics t --source "+addr, 0)
+	const advice = "run ottla mirror alter --mirror m --skip-hidden-offsets"
+	w.await(advice)
+	w.expect("plan", 1, "no records for offsets 1 to 1", advice)
+	w.expect("alter --skip-hidden-offsets", 0)
 	w.await("t-0 copying 1 2 2 0")
 
 	w.expect("pause", 0)
@@ -204,7 +208,7 @@ func TestSlowRecordIsNoHiddenOffset(t *testing.T) {
 				now = now.Add(time.Millisecond)
 			}
 			w.produceAt("slow", now)
-			w.expect("create --topics t --source "+addr, 0)
+			w.expect("create --skip-hidden-offsets --topics t --source "+addr, 0)
 			w.await("t-0 copying 1 2 2 0")
 			if probes.Load() < 2 {
 				t.Fatal("the mirror has passed a record that it never got")

@@ -102,6 +102,7 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, up to 32 and 8 at first; raise it for a long link")
 	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the copies")
 	f.Duration("local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
+	f.Bool("skip-hidden-offsets", false, "pass last offsets for which the source returns no records, as Redpanda does; a very slow record may be lost")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
 	return cmd
 }
@@ -129,6 +130,7 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 			fmt.Fprintf(r.Out, "Topic %s: %d partitions, replication factor %d%s\n", t.Name, t.Partitions, t.ReplicationFactor, tiered)
 		}
 	}
+	r.warnOfFewerReplicas(plan.Topics)
 	r.reportCuts(plan.Cuts, spec.DryRun)
 	verb := "Altered"
 	if spec.DryRun {
@@ -145,6 +147,19 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	return nil
 }
 
+func (r *run) warnOfFewerReplicas(topics []api.PlannedTopic) {
+	var fewer []api.PlannedTopic
+	for _, t := range topics {
+		if int(t.ReplicationFactor) < t.WantedReplicas {
+			fewer = append(fewer, t)
+		}
+	}
+	if len(fewer) > 0 {
+		fmt.Fprintf(r.Err, "Warning: the destination has too few brokers for %d topics, such as %s, which gets replication factor %d instead of %d. "+
+			"ottla mirror plan shows how to add the replicas later.\n", len(fewer), fewer[0].Name, fewer[0].ReplicationFactor, fewer[0].WantedReplicas)
+	}
+}
+
 func (r *run) spec() (spec api.Spec, err error) {
 	f := r.cmd.Flags()
 	spec.Mirror = r.mirror
@@ -153,6 +168,7 @@ func (r *run) spec() (spec api.Spec, err error) {
 	spec.Topics, spec.Groups = ifGiven(r.cmd, "topics", f.GetString), ifGiven(r.cmd, "groups", f.GetString)
 	spec.Throttle, spec.Connections = ifGiven(r.cmd, "throttle", f.GetInt64), ifGiven(r.cmd, "connections", f.GetInt)
 	spec.Exclude, spec.ACLs = ifGiven(r.cmd, "exclude", f.GetString), ifGiven(r.cmd, "acls", f.GetBool)
+	spec.SkipsHidden = ifGiven(r.cmd, "skip-hidden-offsets", f.GetBool)
 	if d := ifGiven(r.cmd, "local-retention", f.GetDuration); d != nil {
 		if *d != 0 && *d < time.Millisecond {
 			return spec, command.Usagef("--local-retention is %v; use at least 1ms, or 0 to tier no more topics", *d)

@@ -26,12 +26,15 @@ type Spec struct {
 	Connections      *int               `json:"connections,omitempty"`
 	ACLs             *bool              `json:"acls,omitempty"`
 	LocalRetentionMs *int64             `json:"localRetentionMs,omitempty"`
+	SkipsHidden      *bool              `json:"skipsHidden,omitempty"`
 	DryRun           bool               `json:"dryRun,omitempty"`
 	// Failback takes over the topics here from which the source's were promoted.
 	Failback bool `json:"failback,omitempty"`
 	// SkipsFenced creates the mirror although a broker is down, as a restore must. The controller
 	// checks that broker when it registers again.
 	SkipsFenced bool `json:"skipsFenced,omitempty"`
+	// AcceptsDamage tells later runs of a restore that the topics may have gaps. It cannot be cleared.
+	AcceptsDamage bool `json:"acceptsDamage,omitempty"`
 }
 
 // Plan is the response to a Spec.
@@ -41,6 +44,8 @@ type Plan struct {
 	Groups    []string       `json:"groups"`
 	Cuts      []PlannedCut   `json:"cuts,omitempty"`
 	ACLs      *PlannedACLs   `json:"acls,omitempty"` // nil unless the mirror copies them
+	// AcceptsDamage repeats the definition's. A broker of 0.6.0 does not store it.
+	AcceptsDamage bool `json:"acceptsDamage,omitempty"`
 }
 
 // PlannedACLs counts the ACLs that a mirror needs here, and those of the source that none of them stands
@@ -58,6 +63,8 @@ type PlannedTopic struct {
 	Partitions        int32  `json:"partitions"`
 	ReplicationFactor int16  `json:"replicationFactor"`
 	IsTiered          bool   `json:"isTiered,omitempty"`
+	// WantedReplicas is the replication factor that the topic would get with enough brokers.
+	WantedReplicas int `json:"wantedReplicas,omitempty"`
 }
 
 // Name is the request to describe, pause, resume or delete a mirror. Describe takes "" for all.
@@ -95,6 +102,8 @@ type Mirror struct {
 	CopiedACLs       int      `json:"copiedAcls"`
 	LocalRetentionMs int64    `json:"localRetentionMs"` // 0 unless the mirror tiers its topics
 	IsSecured        bool     `json:"secured"`          // the source needs TLS or SASL
+	SkipsHidden      bool     `json:"skipsHiddenOffsets,omitempty"`
+	AcceptsDamage    bool     `json:"acceptsDamage,omitempty"`
 	Problems         []string `json:"problems"`
 	Topics           []Topic  `json:"topics"`
 	// Upstream holds the ids of the clusters that the source was mirroring itself.

@@ -61,6 +61,10 @@ type Definition struct {
 	Closed bool `json:"closed,omitempty"`
 	// Failback is set if the mirror was created to take over topics that exist here.
 	Failback bool `json:"failback,omitempty"`
+	// SkipsHidden is the operator's word that the source has offsets which it shows to no consumer.
+	SkipsHidden bool `json:"skipsHidden,omitempty"`
+	// AcceptsDamage is set once a run of a restore may have served fillers for lost records.
+	AcceptsDamage bool `json:"acceptsDamage,omitempty"`
 	// Upstream holds the ids of the clusters that the source was mirroring itself.
 	Upstream []string `json:"upstream,omitempty"`
 }

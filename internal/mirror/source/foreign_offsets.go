@@ -15,6 +15,8 @@ import (
 //
 // A read that is slow, as from a remote tier, gives an empty response too, and a filler in its place would lose
 // records. So the offsets count as hidden only if they are few, and if ListOffsets finds no sign of a record there.
+// No request proves it, since ListOffsets misses a record whose timestamp is not the highest so far. A caller
+// therefore stores a filler only if the operator has allowed that.
 
 const (
 	// MaxHiddenOffsets bounds a filler.
@@ -48,8 +50,7 @@ func (c *Cluster) FillHidden(addr string, tails []Tail, done func(map[Partition]
 					d := empty[t.Partition]
 					next, hasNext := later[t.Partition]
 					localStart, hasStart := localStarts[t.Partition]
-					// A match below the tail is an earlier record with a later timestamp, which hides any in the tail.
-					if hasNext && (next < 0 || next >= d.HighWatermark) && hasStart && localStart <= t.Offset {
+					if hasNext && (next < t.Offset || next >= d.HighWatermark) && hasStart && localStart <= t.Offset {
 						b := record.NewBuilder(t.Offset, record.None)
 						b.SetLastOffset(d.HighWatermark - 1)
 						d.Records, _ = b.Build() // its range is small
