@@ -163,7 +163,8 @@ func (c *copier) onResponse(f *fetch) {
 	}
 }
 
-// fillHidden stores a batch without records for the last offsets of partitions, if the cluster shows them to no consumer.
+// fillHidden stores a batch without records for the last offsets of partitions, if the cluster shows them to no consumer
+// and the operator allows it.
 func (c *copier) fillHidden(addr string, cursors []*cursor) {
 	var tails []source.Tail
 	for _, k := range cursors {
@@ -181,8 +182,13 @@ func (c *copier) fillHidden(addr string, cursors []*cursor) {
 		c.cluster.FillHidden(addr, tails, func(filled responses) { done(filled, nil) })
 	})
 	for _, k := range cursors {
-		if d := filled[k.name]; d != nil {
+		switch d := filled[k.name]; {
+		case d == nil:
+		case c.SkipsHidden:
 			k.onFetched(d)
+		default:
+			k.fail(fmt.Errorf("the cluster returns no records for offsets %d to %d; if it hides offsets from consumers, as Redpanda does, "+
+				"add --skip-hidden-offsets to ottla backup run", k.copy.End, d.HighWatermark-1))
 		}
 	}
 }

@@ -51,6 +51,8 @@ type Options struct {
 	Throttle         int64 // bytes per second; 0 for no limit
 	// IsSingleWriter is the operator's word that no other backup writes to a store which cannot fence one.
 	IsSingleWriter bool
+	// SkipsHidden is the operator's word that the cluster has offsets which it shows to no consumer.
+	SkipsHidden bool
 	// Once ends the backup at the first checkpoint that lacks nothing.
 	Once bool
 	// OnStatus is called on the task's queue after each attempt at a checkpoint.
@@ -202,7 +204,8 @@ func (w *writer) resume() error {
 // checkFence fails if the store's newest checkpoint is not the one that this writer knows or wrote. The
 // conditional put alone would miss a writer that has slept until its next number had expired.
 func (w *writer) checkFence() error {
-	if isNewest, err := w.isNewest(); isNewest || err != nil {
+	// S3 may deny the read of a missing key, unless the policy allows a listing of the whole bucket.
+	if isNewest, err := w.isNewest(); isNewest || err != nil && !errors.Is(err, env.ErrStoreDenied) {
 		return err
 	}
 	highest, err := w.archive.Highest(archive.CheckpointPrefix)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -121,6 +122,10 @@ func (r *backupRun) launchRestore(o restore.Options, plan **restore.Plan) *proce
 	host := fmt.Sprint("restore", r.processes+1)
 	return r.launch("restore", func(a *archive.Archive) (err error) {
 		o.Store, o.Listen, o.Advertise = a.Store, host+":9092", config.HostPort{Host: host, Port: 9092}
+		o.Scratch.MaxBytes = 500 // a longer restore also has to read checkpoints again
+		if o.Scratch.File, err = a.Task.Env.FS().Open("/scratch", os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+			return err
+		}
 		*plan, err = restore.Run(a.Task, o)
 		return err
 	})
@@ -153,7 +158,10 @@ func (r *backupRun) verify() (problems string) {
 func (r *backupRun) checkpoints() (all []*archive.Checkpoint) {
 	r.must(r.finish(r.launch("list", func(a *archive.Archive) error {
 		numbers, err := a.Range()
-		for n := numbers.First; err == nil && n <= numbers.Last; n++ {
+		for n := int64(1); err == nil && n <= numbers.Last; n++ {
+			if n < numbers.First && !slices.Contains(numbers.Kept, n) {
+				continue
+			}
 			var c *archive.Checkpoint
 			c, err = a.Load(n)
 			all = append(all, c)

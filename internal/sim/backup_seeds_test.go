@@ -223,17 +223,24 @@ func (s *backupSeed) checkLastCompleteStates() {
 	}
 	all := s.checkpoints()
 	newest := all[len(all)-1].State
+	has := func(ms int64) bool {
+		return slices.ContainsFunc(all, func(c *archive.Checkpoint) bool { return c.TimeMs == ms })
+	}
 	for name, t := range newest.Topics {
-		s.expect(t.WholeMs == 0 || t.WholeMs >= all[0].TimeMs, "the last complete state of %s has expired", name)
+		s.expect(t.WholeMs == 0 || has(t.WholeMs), "the last complete state of %s has expired", name)
 	}
 	for _, d := range newest.Deleted {
-		s.expect(d.LastMs <= s.cutoffMs || d.LastMs >= all[0].TimeMs, "the last state of the deleted topic %s has expired", d.Name)
+		s.expect(d.LastMs <= s.cutoffMs || has(d.LastMs), "the last state of the deleted topic %s has expired", d.Name)
 	}
 }
 
 func (s *backupSeed) checkEveryCheckpoint() {
 	all := s.checkpoints()
-	s.expect(all[0].Number == 1 || all[0].TimeMs <= s.cutoffMs, "the expiry has removed checkpoints after its cutoff")
+	var previous int64
+	for _, c := range all {
+		s.expect(c.Number == previous+1 || c.TimeMs <= s.cutoffMs, "the expiry has removed checkpoints after its cutoff")
+		previous = c.Number
+	}
 	committed := map[string]bool{}
 	entries, _, _ := s.consume(s.src, workloadTopic, 0)
 	for _, e := range entries {

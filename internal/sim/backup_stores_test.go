@@ -121,3 +121,23 @@ func TestBackupExpiryKeepsTheLastCompleteCopy(t *testing.T) {
 	r.must(r.finish(r.launchExpiry(r.nowMs())))
 	r.expect(len(r.checkpoints()) == 1, "the old copy stays although the new one is complete")
 }
+
+// secretiveStore does not tell that a key is missing.
+type secretiveStore struct{ env.ObjectStore }
+
+func (s secretiveStore) ReadAt(key string, p []byte, offset int64, done func(error)) {
+	s.ObjectStore.ReadAt(key, p, offset, func(err error) {
+		if errors.Is(err, env.ErrObjectMissing) {
+			err = env.ErrStoreDenied
+		}
+		done(err)
+	})
+}
+
+func TestBackupGoesOnIfTheReadOfAMissingKeyIsDenied(t *testing.T) {
+	r, _ := newBackedUpTopic(t)
+	r.wrapStore = func(s env.ObjectStore) env.ObjectStore { return secretiveStore{s} }
+	r.launchBackup(false /* once */)
+	r.RunFor(10 * time.Second)
+	r.expect(r.status.Checkpoints > 3 && r.status.Failures == 0, "the backup's status is %+v", r.status)
+}

@@ -45,10 +45,10 @@ func (b backedUp) restore() {
 func TestBackupOfALastOffsetWithoutABatch(t *testing.T) {
 	b := newBackedUp(t)
 	addr, earlier := b.proxy(traits{rewrite: withoutValue("fence")}), time.Now().Add(-time.Minute)
-	for _, value := range []string{"a", "b"} {
-		b.produce(0, value)
+	for i, value := range []string{"a", "b"} {
+		b.produceAt(value, time.Now().Add(-time.Duration(i)*30*time.Second)) // as from two producers
 		b.produceAt("fence", earlier)
-		b.backup("run --once", addr, 0, "has 1 topics")
+		b.backup("run --once --skip-hidden-offsets", addr, 0, "has 1 topics")
 	}
 	b.backup("verify", addr, 0, "Compared 2 records")
 	b.restore()
@@ -72,7 +72,7 @@ func TestBackupAwaitsASlowRecord(t *testing.T) {
 	b.produceAt("a", now)
 	b.backup("run --once", addr, 0, "has 1 topics")
 	b.produceAt("slow", now.Add(time.Millisecond))
-	b.backup("run --once", addr, 0, "has 1 topics")
+	b.backup("run --once --skip-hidden-offsets", addr, 0, "has 1 topics")
 	b.backup("verify", b.source.BootstrapServers(), 0, "Compared 2 records")
 }
 

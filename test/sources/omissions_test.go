@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/ottlatest"
 )
 
 func withoutIdleGroups(_ protocol.Request, resp protocol.Response) {
@@ -52,13 +53,14 @@ func TestBackupHasNamedAndKnownGroupsThatAreNotListed(t *testing.T) {
 	b.expectCommitted("shop", 2)
 }
 
-// slowTailAfterALaterTimestamp returns a source that withholds its last record until the second check for hidden offsets.
-func (w *world) slowTailAfterALaterTimestamp() (addr string) {
+// slowTail returns a source that withholds its last record until the second check for hidden offsets.
+// The records have timestamps at some distances from now.
+func (w *world) slowTail(distances [3]time.Duration) (addr string) {
 	const earliestLocal = -4
 	now := time.Now()
-	w.produceAt("a", now.Add(time.Minute))
-	w.produceAt("b", now)
-	w.produceAt("slow", now.Add(time.Second))
+	for i, value := range []string{"a", "b", "slow"} {
+		w.produceAt(value, now.Add(distances[i]))
+	}
 	var probes atomic.Int32
 	return w.proxy(traits{rewrite: func(req protocol.Request, resp protocol.Response) {
 		if r, ok := req.(*protocol.ListOffsetsRequest); ok && r.Topics[0].Partitions[0].Timestamp == earliestLocal {
@@ -70,13 +72,26 @@ func (w *world) slowTailAfterALaterTimestamp() (addr string) {
 	}})
 }
 
-func TestALaterTimestampHidesNoSlowRecord(t *testing.T) {
-	b := newBackedUp(t)
-	b.backup("run --once", b.slowTailAfterALaterTimestamp(), 0, "has 1 topics")
-	b.backup("verify", b.source.BootstrapServers(), 0, "Compared 3 records")
+func TestNoTimestampHidesASlowRecord(t *testing.T) {
+	t.Parallel()
+	for name, distances := range map[string][3]time.Duration{
+		"the first is the highest":         {time.Minute, 0, time.Second},
+		"the predecessor's is the highest": {0, time.Minute, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBackedUp(t)
+			w := newWorld(t, 1)
+			w.expect("create --topics t --source "+w.slowTail(distances), 0)
+			b.backup("run --once --interval 100ms", b.slowTail(distances), 0, "add --skip-hidden-offsets")
+			b.backup("verify", b.source.BootstrapServers(), 0, "Compared 3 records")
+			w.expect(promote, 0)
+			w.expectRecords("0=a 1=b 2=slow")
+		})
+	}
+}
 
-	w := newWorld(t, 1)
-	w.expect("create --topics t --source "+w.slowTailAfterALaterTimestamp(), 0)
-	w.expect(promote, 0)
-	w.expectRecords("0=a 1=b 2=slow")
+func TestCreateWarnsOfFewerReplicas(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, ottlatest.Setting("default.replication.factor", "3"))
+	w.expect("create --topics t --source "+w.source.BootstrapServers(), 0, "replication factor 1 instead of 3")
 }

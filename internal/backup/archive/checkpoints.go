@@ -38,7 +38,11 @@ func (a *Archive) Highest(prefix string) (int64, error) {
 }
 
 // Range is the numbers of the checkpoints that have not expired.
-type Range struct{ First, Last int64 }
+type Range struct {
+	First, Last int64
+	// Kept are single checkpoints before First, the newest first. Each has the last complete state of a topic.
+	Kept []int64
+}
 
 // Range fails with ErrEmpty if there is no checkpoint.
 func (a *Archive) Range() (Range, error) {
@@ -50,7 +54,24 @@ func (a *Archive) Range() (Range, error) {
 	if err == nil && last == 0 {
 		err = ErrEmpty
 	}
-	return Range{max(horizon, 1), last}, err
+	r := Range{First: max(horizon, 1), Last: last}
+	if err == nil && horizon > 1 {
+		r.Kept, err = a.KeptBefore(horizon)
+	}
+	return r, err
+}
+
+// KeptBefore returns the checkpoints before a number that an expiry has marked to stay, the newest first.
+func (a *Archive) KeptBefore(number int64) (kept []int64, err error) {
+	err = a.List(KeptPrefix, NumberedKey(KeptPrefix, number), func(objects []env.ObjectInfo) bool {
+		for _, o := range objects {
+			if n, ok := KeyNumber(KeptPrefix, o.Key); ok {
+				kept = append(kept, n)
+			}
+		}
+		return true
+	})
+	return kept, err
 }
 
 // ReadFrom returns a checkpoint as it is stored under a prefix.
@@ -205,7 +226,7 @@ func (a *Archive) Newest(r Range) (found *Checkpoint, skipped []error, err error
 func (a *Archive) At(r Range, ms int64) (found *Checkpoint, _ error) {
 	for r.First <= r.Last {
 		middle := r.First + (r.Last-r.First+1)/2
-		c, _, err := a.Newest(Range{r.First, middle})
+		c, _, err := a.Newest(Range{First: r.First, Last: middle})
 		switch {
 		case err != nil:
 			return nil, err
@@ -215,10 +236,19 @@ func (a *Archive) At(r Range, ms int64) (found *Checkpoint, _ error) {
 			found, r.First = cmp.Or(c, found), middle+1
 		}
 	}
+	for i := 0; found == nil && i < len(r.Kept); i++ {
+		c, err := a.Load(r.Kept[i])
+		if err != nil && !IsDamage(err) {
+			return nil, err
+		}
+		if c != nil && c.TimeMs <= ms {
+			found = c
+		}
+	}
 	return found, nil
 }
 
-// Oldest returns the first checkpoint of a range that can be loaded, or nil.
+// Oldest returns the first checkpoint from First on that can be loaded, or nil.
 func (a *Archive) Oldest(r Range) (*Checkpoint, error) {
 	for number := r.First; number <= r.Last; number++ {
 		if c, err := a.Load(number); !IsDamage(err) {

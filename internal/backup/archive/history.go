@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 )
@@ -29,12 +30,39 @@ type Incarnation struct {
 	Topic *Topic
 }
 
-// Incarnations returns the selected topics that can be restored between a time and a checkpoint, and those
+// Times are those of the checkpoints that can be restored: all from OldestMs on, and the kept ones.
+type Times struct {
+	OldestMs int64
+	KeptMs   []int64
+}
+
+// Has reports whether the checkpoint of a time has not expired.
+func (t Times) Has(ms int64) bool { return ms >= t.OldestMs || slices.Contains(t.KeptMs, ms) }
+
+// Times returns those of a range, without the damaged checkpoints.
+func (a *Archive) Times(r Range) (Times, error) {
+	times := Times{OldestMs: math.MaxInt64}
+	oldest, err := a.Oldest(r)
+	if oldest == nil {
+		return times, err
+	}
+	times.OldestMs = oldest.TimeMs
+	for _, number := range r.Kept {
+		if c, err := a.Load(number); err == nil {
+			times.KeptMs = append(times.KeptMs, c.TimeMs)
+		} else if !IsDamage(err) {
+			return times, err
+		}
+	}
+	return times, nil
+}
+
+// Incarnations returns the selected topics that can be restored up to a checkpoint, and those
 // that are still incomplete, by name and time.
-func Incarnations(oldestMs int64, c *Checkpoint, isSelected func(topic string) bool) (all []*Incarnation) {
+func Incarnations(times Times, c *Checkpoint, isSelected func(topic string) bool) (all []*Incarnation) {
 	add := func(t *Incarnation, firstMs, lastMs int64) {
-		if lastMs >= oldestMs {
-			t.FromMs, t.ToMs = max(firstMs, oldestMs), lastMs
+		if times.Has(lastMs) {
+			t.FromMs, t.ToMs = min(max(firstMs, times.OldestMs), lastMs), lastMs
 		}
 		if isSelected(t.Name) && (t.ToMs > 0 || t.Topic != nil) {
 			all = append(all, t)
@@ -60,10 +88,10 @@ func (t *Topic) LastWholeMs(own *Checkpoint) int64 {
 	return own.TimeMs
 }
 
-// Losses describes the truncations that a checkpoint since oldestMs can undo.
-func (t *Topic) Losses(oldestMs int64) (events []string) {
+// Losses describes the truncations that a restore can undo.
+func (t *Topic) Losses(times Times) (events []string) {
 	for _, e := range t.Truncations {
-		if e.BeforeMs < oldestMs {
+		if !times.Has(e.BeforeMs) {
 			continue
 		}
 		others := ""
@@ -76,22 +104,30 @@ func (t *Topic) Losses(oldestMs int64) (events []string) {
 	return events
 }
 
-// A quick Measure takes seconds: it searches for quickSearches times, and sums up the sizes
-// only in a backup of up to quickCheckpoints.
+// Effort is how much of the store Measure reads.
+type Effort int
+
+// The efforts. All but the last search for at most quickSearches times.
+const (
+	NoSizes    Effort = iota
+	QuickSizes        // only in a backup of up to quickCheckpoints
+	AllSizes
+)
+
 const quickSearches, quickCheckpoints = 10, 2000
 
 // Measure finds the offsets and the sizes of a checkpoint's incarnations. The sizes need a read of
 // every checkpoint that lists their records.
-func (a *Archive) Measure(numbers Range, newest *Checkpoint, all []*Incarnation, isQuick bool) (err error) {
+func (a *Archive) Measure(numbers Range, newest *Checkpoint, all []*Incarnation, effort Effort) (err error) {
 	c, searches := newest, 0
 	spansOf := map[*Incarnation][]*Span{}
 	for _, t := range slices.SortedStableFunc(slices.Values(all), func(a, b *Incarnation) int { return cmp.Compare(b.ToMs, a.ToMs) }) {
 		if t.ToMs < c.TimeMs {
-			if t.ToMs == 0 || isQuick && searches == quickSearches {
+			if t.ToMs == 0 || effort != AllSizes && searches == quickSearches {
 				break
 			}
 			searches++
-			if c, err = a.At(Range{numbers.First, c.Number}, t.ToMs); c == nil {
+			if c, err = a.At(Range{numbers.First, c.Number, numbers.Kept}, t.ToMs); c == nil {
 				return err
 			}
 		}
@@ -107,7 +143,7 @@ func (a *Archive) Measure(numbers Range, newest *Checkpoint, all []*Incarnation,
 			spansOf[t] = append(spansOf[t], s)
 		}
 	}
-	if isQuick && newest.Number > quickCheckpoints {
+	if effort == NoSizes || effort == QuickSizes && newest.Number > quickCheckpoints {
 		return nil
 	}
 	if _, err := a.Locate(newest, slices.Concat(slices.Collect(maps.Values(spansOf))...)); err != nil {

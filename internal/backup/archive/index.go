@@ -10,7 +10,7 @@ import (
 )
 
 // A week of 1,000 busy partitions has 60 million extents, so no reader keeps them. It walks back
-// through the checkpoints to build an Index, and reads them again in their order along with the data.
+// through the checkpoints to build an Index, and goes through them again in their order along with the data.
 
 // blockCheckpoints is the resolution at which an index finds the checkpoint of an offset.
 const blockCheckpoints = 256
@@ -92,14 +92,15 @@ type Index struct {
 	// Width is how many checkpoints a reader should have in flight.
 	Width int
 
+	cache      *pieceCache
 	spans      map[uint64]*Span
 	open       int            // the spans that are not covered yet
 	superseded map[Piece]bool // by later pieces with the same offsets
 	lastPieces []Piece        // the last needed one of each object
 }
 
-func newIndex(spans []*Span) *Index {
-	ix := &Index{spans: map[uint64]*Span{}, superseded: map[Piece]bool{}}
+func newIndex(spans []*Span, scratch Scratch) *Index {
+	ix := &Index{cache: newPieceCache(scratch), spans: map[uint64]*Span{}, superseded: map[Piece]bool{}}
 	for _, s := range spans {
 		if !s.isCovered() {
 			ix.spans[s.Copy] = s
@@ -112,15 +113,21 @@ func newIndex(spans []*Span) *Index {
 // prepend takes the next checkpoint of a walk back.
 func (ix *Index) prepend(c *Checkpoint) {
 	var lastKey string
-	for _, p := range slices.Backward(c.Pieces()) {
+	pieces := c.Pieces()
+	firstUsed := len(pieces) // the used ones gather at the end
+	for _, p := range slices.Backward(pieces) {
 		s := ix.spans[p.Copy]
 		if s == nil || s.isCovered() {
 			continue
 		}
 		isUsed := s.Prepend(p, c.Number)
-		if !isUsed {
+		if isUsed {
+			firstUsed--
+			pieces[firstUsed] = p
+		} else {
 			ix.superseded[p] = true
-		} else if p.Key != lastKey {
+		}
+		if isUsed && p.Key != lastKey {
 			lastKey = p.Key
 			ix.lastPieces = append(ix.lastPieces, p)
 		}
@@ -130,6 +137,7 @@ func (ix *Index) prepend(c *Checkpoint) {
 	}
 	if lastKey != "" {
 		ix.Numbers = append(ix.Numbers, c.Number)
+		ix.cache.put(c.Number, pieces[firstUsed:])
 	}
 }
 
@@ -151,6 +159,21 @@ func (ix *Index) Pieces(c *Checkpoint) []Piece {
 	})
 }
 
+// ReadPieces is Index.Pieces for the checkpoint with a number.
+func (a *Archive) ReadPieces(ix *Index, number int64, done func([]Piece, error)) {
+	if pieces := ix.cache.get(number); pieces != nil {
+		done(pieces, nil)
+		return
+	}
+	a.ReadExtents(number, func(c *Checkpoint, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(ix.Pieces(c), nil)
+	})
+}
+
 // Block returns the needed checkpoints from a number to the end of its block.
 func (ix *Index) Block(first int64) []int64 {
 	from, _ := slices.BinarySearch(ix.Numbers, first)
@@ -160,8 +183,13 @@ func (ix *Index) Block(first int64) []int64 {
 
 // Locate indexes spans of a checkpoint or of earlier ones. It reads no further back than it must.
 func (a *Archive) Locate(last *Checkpoint, spans []*Span) (*Index, error) {
+	return a.LocateCached(last, spans, Scratch{})
+}
+
+// LocateCached is Locate for a caller of ReadPieces.
+func (a *Archive) LocateCached(last *Checkpoint, spans []*Span, scratch Scratch) (*Index, error) {
 	const entriesInFlight, minWidth, maxWidth = 100_000, 4, 64
-	ix := newIndex(spans)
+	ix := newIndex(spans, scratch)
 	ix.Width = min(max(entriesInFlight/(last.State.Len()+1), minWidth), maxWidth)
 	if ix.open == 0 {
 		return ix, nil

@@ -3,6 +3,7 @@ package archive
 import (
 	"fmt"
 	"math"
+	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -24,7 +25,7 @@ func TestIndexYieldsEachOffsetOnce(t *testing.T) {
 		"copied again from the start": {offsets{{5, 10}, {5, 20}}, "200:5-20"},
 	} {
 		span := &Span{Copy: 1, From: 5, To: 20}
-		ix := newIndex([]*Span{span})
+		ix := newIndex([]*Span{span}, newScratch(t))
 		var all []*Checkpoint
 		for i, e := range c.stored {
 			extents := []Extent{{Copy: 2, To: 20, Bytes: 1}, {Copy: 1, From: e[0], To: e[1], Bytes: 1}}
@@ -36,6 +37,9 @@ func TestIndexYieldsEachOffsetOnce(t *testing.T) {
 		ix.finish(nil)
 		var got []string
 		for _, stored := range all {
+			if cached := ix.cache.get(stored.Number); !slices.Equal(cached, ix.Pieces(stored)) {
+				t.Errorf("%s: the cache has %v for checkpoint %d", name, cached, stored.Number)
+			}
 			for _, p := range ix.Pieces(stored) {
 				got = append(got, fmt.Sprintf("%d:%d-%d", stored.Number, p.From, p.To))
 				if block := ix.Block(span.FirstNumber(p.To - 1)); !slices.Contains(block, stored.Number) {
@@ -63,6 +67,40 @@ func TestNoNameConfusesTheDecodingOfExtents(t *testing.T) {
 		got, err := decodeExtents(c.Encode(), 1)
 		if err != nil || !reflect.DeepEqual(got.Header, c.Header) || !reflect.DeepEqual(got.Objects, objects) || objects != nil && got.State.Len() > 0 {
 			t.Errorf("got %+v with error %v", got, err)
+		}
+	}
+}
+
+func newScratch(t *testing.T) Scratch {
+	file, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() })
+	return Scratch{file, 1000}
+}
+
+func TestTheCacheMissesWhatIsDamagedOrDoesNotFit(t *testing.T) {
+	c := newPieceCache(newScratch(t))
+	pieces := []Piece{{Extent{1, 2, 3, 4, 5}, "a", 6}, {Extent{math.MaxUint64, 0, math.MaxInt64, MaxExtentBytes, math.MaxUint32}, "a", 20}, {Extent{1, 3, 4, 1, 0}, "b", 0}}
+	for number := range int64(100) {
+		c.put(number, pieces)
+	}
+	if _, err := c.File.WriteAt([]byte{0xff}, 1); err != nil {
+		t.Fatal(err)
+	}
+	for number, want := range map[int64][]Piece{0: nil, 1: pieces, 99: nil} {
+		if got := c.get(number); !slices.Equal(got, want) {
+			t.Errorf("checkpoint %d has %v, want %v", number, got, want)
+		}
+	}
+}
+
+func TestTheScannerRefusesNumbersOutOfRange(t *testing.T) {
+	for _, numbers := range [][2]string{{"18446744073709551616", "1"}, {"99999999999999999999", "1"}, {"1", "2147483648"}, {"", "1"}, {"1", "-1"}} {
+		text := fmt.Sprintf(`{"key":"k","extents":[{"copy":"%s","from":0,"to":1,"bytes":%s,"crc":0}]}]}`+"\n", numbers[0], numbers[1])
+		if objects, ok := scanObjects([]byte(text)); ok {
+			t.Errorf("%s is read as %v", text, objects)
 		}
 	}
 }

@@ -12,6 +12,7 @@ const (
 	SparePrefix      = "spares/"
 	DataPrefix       = "data/"
 	HorizonPrefix    = "horizons/"
+	KeptPrefix       = "kept/"
 	HoldPrefix       = "holds/"
 )
 
@@ -21,7 +22,7 @@ const probeKey = "probe"
 // maxNumber lasts 3,000 years at ten checkpoints a second.
 const maxNumber = 999_999_999_999
 
-// NumberedKey returns the key of a checkpoint, a spare or a horizon. Higher numbers sort first, so the
+// NumberedKey returns the key of a checkpoint, a spare or a marker. Higher numbers sort first, so the
 // newest is the first entry of a listing.
 func NumberedKey(prefix string, number int64) string {
 	return fmt.Sprintf("%s%012d-%d", prefix, maxNumber-number, number)

@@ -2,8 +2,8 @@ package archive
 
 import (
 	"bytes"
+	"math"
 	"slices"
-	"strconv"
 )
 
 // decodeExtents is decode without the state. Parsing JSON would take most of a restore's CPU time, so it
@@ -31,7 +31,8 @@ func scanObjects(text []byte) (objects []Object, ok bool) {
 		s.expect(`{"key":"`)
 		var key []byte
 		key, s.rest, _ = bytes.Cut(s.rest, []byte(`","extents":[`))
-		o := Object{Key: string(key)}
+		list, _, _ := bytes.Cut(s.rest, []byte("]"))
+		o := Object{Key: string(key), Extents: make([]Extent, 0, bytes.Count(list, []byte("}")))}
 		for more := true; more; more = s.skip(",") {
 			o.Extents = append(o.Extents, Extent{
 				Copy: s.number(`{"copy":"`, 64), From: int64(s.number(`","from":`, 63)), To: int64(s.number(`,"to":`, 63)),
@@ -48,8 +49,11 @@ func scanObjects(text []byte) (objects []Object, ok bool) {
 // scanner drops its text at the first mismatch, so that all further steps fail.
 type scanner struct{ rest []byte }
 
-func (s *scanner) skip(prefix string) (found bool) {
-	s.rest, found = bytes.CutPrefix(s.rest, []byte(prefix))
+func (s *scanner) skip(prefix string) bool {
+	found := len(s.rest) >= len(prefix) && string(s.rest[:len(prefix)]) == prefix
+	if found {
+		s.rest = s.rest[len(prefix):]
+	}
 	return found
 }
 
@@ -61,14 +65,18 @@ func (s *scanner) expect(prefix string) {
 
 func (s *scanner) number(prefix string, bits int) uint64 {
 	s.expect(prefix)
-	digits := 0
-	for digits < len(s.rest) && '0' <= s.rest[digits] && s.rest[digits] <= '9' {
-		digits++
+	var n uint64
+	rest := s.rest
+	for ; len(rest) > 0 && rest[0]-'0' <= 9; rest = rest[1:] {
+		next := 10*n + uint64(rest[0]-'0')
+		if n > math.MaxUint64/10 || next < n { // the remaining digit fails the next step
+			break
+		}
+		n = next
 	}
-	n, err := strconv.ParseUint(string(s.rest[:digits]), 10, bits)
-	s.rest = s.rest[digits:]
-	if err != nil {
-		s.rest = nil
+	if len(rest) == len(s.rest) || n>>bits != 0 {
+		rest = nil
 	}
+	s.rest = rest
 	return n
 }

@@ -42,7 +42,7 @@ func (r *run) metadata(topics []string) (*source.Metadata, error) {
 // checkRecords locates the records, and checks that their objects exist. Only the copy reads them.
 func (r *run) checkRecords(c *archive.Checkpoint) error {
 	p := r.plan
-	if err := p.locate(r.archive, c); err != nil {
+	if err := p.locate(r.archive, c, r.Scratch); err != nil {
 		return err
 	}
 	// A continued restore may be past an object, and one that accepts damage names its exact losses as it reads.
@@ -82,6 +82,27 @@ func (r *run) checkSpace(planned []api.PlannedTopic) error {
 	return nil
 }
 
+// warnOfMinISR names the topics that cannot commit their records on the brokers that run. It does not
+// refuse them, because their setting can be lowered only once they exist.
+func (r *run) warnOfMinISR(planned []api.PlannedTopic) {
+	const key = "min.insync.replicas"
+	running := int64(len(r.destination.brokers))
+	if running == 0 {
+		return
+	}
+	byDefault := r.destination.brokerSetting(r.destination.brokers[0].NodeId, key)
+	for _, at := range planned {
+		minISR, err := strconv.ParseInt(r.plan.byName[at.Name].Settings[key], 10, 64)
+		if err != nil {
+			minISR = byDefault
+		}
+		if min(minISR, int64(at.ReplicationFactor)) > running {
+			r.plan.Warnings = append(r.plan.Warnings, fmt.Sprintf("topic %s has %s=%d, so the restore will wait until more brokers run, "+
+				"or until you run ottla configs --alter --topic %s --add-config %s=%d", at.Name, key, minISR, at.Name, key, running))
+		}
+	}
+}
+
 // bytesPerBroker returns an even share of all replicas, or the largest partition, which any broker may get.
 func (p *Plan) bytesPerBroker(planned []api.PlannedTopic, brokers int) int64 {
 	var total, largest int64
@@ -105,7 +126,7 @@ func (d *destination) freeBytes(id int32) (free int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	reserve := d.diskReserve(id)
+	reserve := d.brokerSetting(id, "ottla.log.disk.reserve.bytes")
 	for _, dir := range resp.Results {
 		switch {
 		case dir.ErrorCode != kerr.None || dir.IsCordoned:
@@ -118,17 +139,17 @@ func (d *destination) freeBytes(id int32) (free int64, _ error) {
 	return free, nil
 }
 
-// diskReserve returns a broker's setting, or its default if the user may not read it.
-func (d *destination) diskReserve(id int32) int64 {
+// brokerSetting returns a numeric setting, or -1 if the user may not read it.
+func (d *destination) brokerSetting(id int32, key string) int64 {
 	const brokerResource = 4
 	resp, err := ask[*protocol.DescribeConfigsResponse](d, &protocol.DescribeConfigsRequest{
 		Resources: []protocol.DescribeConfigsRequestDescribeConfigsResource{{
-			ResourceType: brokerResource, ResourceName: strconv.Itoa(int(id)), ConfigurationKeys: []string{"ottla.log.disk.reserve.bytes"},
+			ResourceType: brokerResource, ResourceName: strconv.Itoa(int(id)), ConfigurationKeys: []string{key},
 		}},
 	}, 4)
 	if err == nil && len(resp.Results) == 1 && len(resp.Results[0].Configs) == 1 {
-		if bytes, err := strconv.ParseInt(*cmp.Or(resp.Results[0].Configs[0].Value, new("")), 10, 64); err == nil {
-			return bytes
+		if value, err := strconv.ParseInt(*cmp.Or(resp.Results[0].Configs[0].Value, new("")), 10, 64); err == nil {
+			return value
 		}
 	}
 	return -1

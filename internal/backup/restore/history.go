@@ -14,23 +14,23 @@ const maxDescribed = 50
 // history is what the backup has besides the chosen checkpoint. It only serves messages, so it stays
 // empty if the store fails.
 type history struct {
-	archive  *archive.Archive
-	numbers  archive.Range
-	oldestMs int64
-	newest   *archive.Checkpoint
+	archive *archive.Archive
+	numbers archive.Range
+	times   archive.Times
+	newest  *archive.Checkpoint
 }
 
 func readHistory(a *archive.Archive, numbers archive.Range) history {
-	oldest, _ := a.Oldest(numbers)
+	times, err := a.Times(numbers)
 	newest, _, _ := a.Newest(numbers)
-	if oldest == nil || newest == nil {
+	if err != nil || newest == nil {
 		return history{newest: new(archive.Checkpoint)}
 	}
-	return history{a, numbers, oldest.TimeMs, newest}
+	return history{a, numbers, times, newest}
 }
 
 func (h history) restorable(isMeant func(topic string) bool) []*archive.Incarnation {
-	return slices.DeleteFunc(archive.Incarnations(h.oldestMs, h.newest, isMeant), func(t *archive.Incarnation) bool { return t.ToMs == 0 })
+	return slices.DeleteFunc(archive.Incarnations(h.times, h.newest, isMeant), func(t *archive.Incarnation) bool { return t.ToMs == 0 })
 }
 
 // describe returns a line for each topic, with the --at that selects its last state.
@@ -39,7 +39,7 @@ func (h history) describe(all []*archive.Incarnation) (lines []string) {
 		return nil
 	}
 	shown := all[:min(len(all), maxDescribed)]
-	_ = h.archive.Measure(h.numbers, h.newest, shown, true /* isQuick */) // the lines then lack the sizes
+	_ = h.archive.Measure(h.numbers, h.newest, shown, archive.QuickSizes) // the lines then lack the sizes
 	for _, t := range shown {
 		line := fmt.Sprintf("--at %s  %s, backed up since %s", archive.FormatTime(t.ToMs), t.Name, archive.FormatTime(t.FromMs))
 		if t.Offsets != nil {
@@ -74,7 +74,7 @@ func (h history) annotate(p *Plan, isSelected func(topic string) bool) {
 	restored := map[string]bool{}
 	for _, t := range p.Topics {
 		restored[t.ID.String()] = true
-		for _, event := range t.Losses(h.oldestMs) {
+		for _, event := range t.Losses(h.times) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s: %s", t.StoredName, event))
 		}
 	}

@@ -23,7 +23,7 @@ func (r *run) checkMembers() error {
 		return fmt.Errorf("%d of the restored groups have members in the cluster, such as %q; stop their consumers, or leave them out with --groups",
 			len(active), slices.Min(slices.Collect(maps.Keys(active))))
 	case err != nil && r.DryRun:
-		return fmt.Errorf("cannot check that the groups have no members: %w", err)
+		return fmt.Errorf("cannot check that the groups have no members; if a broker has just failed, try again in a few seconds: %w", err)
 	}
 	return nil
 }

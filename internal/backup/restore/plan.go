@@ -134,14 +134,14 @@ type absentError struct {
 }
 
 // locate finds the plan's records in the store.
-func (p *Plan) locate(a *archive.Archive, c *archive.Checkpoint) (err error) {
+func (p *Plan) locate(a *archive.Archive, c *archive.Checkpoint, scratch archive.Scratch) (err error) {
 	var spans []*archive.Span
 	for _, t := range p.Topics {
 		for _, part := range t.partitions {
 			spans = append(spans, part.span)
 		}
 	}
-	if p.index, err = a.Locate(c, spans); err != nil {
+	if p.index, err = a.LocateCached(c, spans, scratch); err != nil {
 		return err
 	}
 	for _, t := range p.Topics {

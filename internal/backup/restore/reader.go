@@ -14,8 +14,10 @@ import (
 
 const (
 	maxReads, maxBytes = 64, 64 << 20
-	// pieceBytes is about what a queued piece takes besides its batches.
-	pieceBytes = 128
+	// pieceBytes is about what a queued piece takes besides its batches, with its copies in a listing and a response.
+	pieceBytes = 256
+	// downloadBytes covers the smallest buffer.
+	downloadBytes = 768
 	// abandonedAfter frees the pieces of a partition that no broker fetches, if they hold up the others.
 	abandonedAfter = 10 * time.Second
 )
@@ -72,7 +74,7 @@ type download struct {
 	users  int // the queued pieces, and the request while it runs
 }
 
-func (d *download) bytes() int { return d.chunk.Bytes() + len(d.chunk)*pieceBytes }
+func (d *download) bytes() int { return downloadBytes + d.chunk.Bytes() + len(d.chunk)*pieceBytes }
 
 // queued is a piece of a download.
 type queued struct {
@@ -225,19 +227,19 @@ func (r *reader) requestListings() {
 		l := new(listing)
 		p.listings = append(p.listings, l)
 		r.listings++
-		r.archive.ReadExtents(p.numbers[0], func(c *archive.Checkpoint, err error) {
-			r.archive.Task.Post(func() { r.onListing(l, c, err) })
+		r.archive.ReadPieces(r.plan.index, p.numbers[0], func(pieces []archive.Piece, err error) {
+			r.archive.Task.Post(func() { r.onListing(l, pieces, err) })
 		})
 	}
 }
 
-func (r *reader) onListing(l *listing, c *archive.Checkpoint, err error) {
+func (r *reader) onListing(l *listing, pieces []archive.Piece, err error) {
 	r.listings--
 	if err != nil {
 		r.failure = fmt.Errorf("cannot read from the store: %w", err)
 		return
 	}
-	l.pieces = r.plan.index.Pieces(c)
+	l.pieces = pieces
 	l.isDone = true
 	r.startReads()
 }
@@ -256,6 +258,7 @@ func (r *reader) download(l *listing) {
 	if len(d.chunk) == 0 {
 		return
 	}
+	d.chunk = slices.Clone(d.chunk) // a few queued pieces must not keep a whole checkpoint's in memory
 	d.users = len(d.chunk) + 1
 	d.buffer = env.NewBuffer(d.chunk.Bytes())
 	r.pass.hasQueued = true

@@ -30,9 +30,8 @@ const (
 	// connections is the number of fetches that each broker has in flight.
 	connections              = 4
 	firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
-	// Both group patterns match every group. The mirror's definition is all that outlives a run, so the
-	// second tells later runs that the topics may have gaps.
-	allGroups, allGroupsAfterDamage = ".*", ".*|damage accepted"
+	// legacyDamageMark is the group pattern that 0.6.0 has stored in place of AcceptsDamage.
+	legacyDamageMark = ".*|damage accepted"
 )
 
 // errFailedOver ends a restore whose mirror someone has failed over. A writable topic takes no more copies.
@@ -43,6 +42,7 @@ type Options struct {
 	Store     env.ObjectStore
 	Dialer    rpc.Dialer
 	Bootstrap []string
+	Scratch   archive.Scratch // makes the restore faster
 
 	// AtMs is 0 for the newest checkpoint. AtText is what the operator wrote, by which a second run finds the first.
 	AtMs    int64
@@ -221,7 +221,8 @@ func (r *run) prepare() error {
 
 // checkEarlierDamage keeps a run from passing for complete after an earlier one has skipped lost records.
 func (r *run) checkEarlierDamage(mirrors []api.Mirror) error {
-	if !slices.ContainsFunc(mirrors, func(m api.Mirror) bool { return m.Name == r.mirror && m.GroupPattern == allGroupsAfterDamage }) {
+	i := slices.IndexFunc(mirrors, func(m api.Mirror) bool { return m.Name == r.mirror })
+	if i < 0 || !mirrors[i].AcceptsDamage && mirrors[i].GroupPattern != legacyDamageMark {
 		return nil
 	}
 	if !r.AcceptDamage {
@@ -278,8 +279,8 @@ func (r *run) checkNames(mirrors []api.Mirror) error {
 }
 
 func (r *run) checkHorizon(number int64) error {
-	horizon, err := r.archive.Highest(archive.HorizonPrefix)
-	if err == nil && number < horizon {
+	numbers, err := r.archive.Range()
+	if err == nil && number < numbers.First && !slices.Contains(numbers.Kept, number) {
 		err = errors.New("the checkpoint has just expired; ottla backup list shows the times that remain")
 	}
 	return err
@@ -328,11 +329,12 @@ func (r *run) define(dryRun bool) error {
 		client["security.protocol"], client["ssl.truststore.type"], client["ssl.truststore.certificates"] = "SASL_SSL", "PEM", r.TLS.AuthorityPEM
 	}
 	op, spec := protocol.MirrorAlter, api.Spec{
-		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, Groups: new(allGroups),
+		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, AcceptsDamage: r.AcceptDamage,
 		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun, SkipsFenced: true,
 	}
-	if r.AcceptDamage {
-		spec.Groups = new(allGroupsAfterDamage)
+	spec.Groups = new(".*")
+	if len(r.plan.Groups) == 0 { // the promotion then needs no coordinator, of which some may be down
+		spec.Groups = new("")
 	}
 	if !r.plan.IsResumed {
 		op, spec.Topics = protocol.MirrorCreate, new(".*")
@@ -340,6 +342,10 @@ func (r *run) define(dryRun bool) error {
 	planned, err := askMirror[api.Plan](r.destination, op, spec)
 	if dryRun && err == nil {
 		r.plan.warnOfFewerReplicas(planned.Topics, len(r.destination.brokers))
+		r.warnOfMinISR(planned.Topics)
+		if r.AcceptDamage && !planned.AcceptsDamage {
+			r.plan.Warnings = append(r.plan.Warnings, "the brokers are too old to remember --accept damage, so a run that continues this one will not report its losses")
+		}
 		return r.checkSpace(planned.Topics)
 	}
 	if errors.Is(err, kerr.BrokerNotAvailable) {

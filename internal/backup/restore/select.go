@@ -127,7 +127,7 @@ func (o *Options) choose(a *archive.Archive) (*archive.Checkpoint, error) {
 		return nil, err
 	}
 	t, remedy := last.State.Topics[name], "leave it out with --exclude"
-	if oldest, _ := a.Oldest(numbers); oldest != nil && t.WholeMs >= oldest.TimeMs {
+	if times, _ := a.Times(numbers); times.Has(t.WholeMs) {
 		remedy = "use --at " + archive.FormatTime(t.WholeMs) + ", when it was last whole"
 	}
 	return nil, fmt.Errorf("the checkpoint of %s lacks a part of %d topics, such as %s (%s); %s, or restore what there is with --accept lag",

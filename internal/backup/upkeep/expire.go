@@ -13,11 +13,11 @@ import (
 
 // Expiry is what Expire has done, or would do.
 type Expiry struct {
-	// Oldest is the first checkpoint that remains restorable. It is nil if no checkpoint is old enough.
+	// Oldest is the checkpoint from which on all remain restorable. It is nil if no checkpoint is old enough.
 	Oldest *archive.Checkpoint
 	// Expired counts the checkpoints that stop being restorable, out of Total.
 	Expired, Total int64
-	// Spared are the topics whose last complete state is before the cutoff, and so holds Oldest back.
+	// Spared are the topics whose last complete state is before Oldest. Its checkpoint is kept.
 	Spared []LastState
 	// Ended are the deleted and the excluded topics whose last state expires.
 	Ended []string
@@ -36,6 +36,7 @@ type expiry struct {
 	Expiry
 	archive *archive.Archive
 	dryRun  bool
+	kept    []int64         // the checkpoints of Spared
 	isRead  map[int64]bool  // the expired checkpoints whose objects are known
 	isLive  map[string]bool // their data objects that later checkpoints need
 	doomed  []int64
@@ -58,9 +59,9 @@ func Expire(a *archive.Archive, cutoffMs int64, dryRun bool, confirm func(Expiry
 	if err != nil || e.Oldest == nil {
 		return e.Expiry, err
 	}
-	if e.Expired > 0 && !dryRun {
-		if err := a.Mark(archive.NumberedKey(archive.HorizonPrefix, e.Oldest.Number)); err != nil {
-			return e.Expiry, fmt.Errorf("cannot store the new horizon, so nothing has expired; if the store is full, make room for that small object: %w", err)
+	if !dryRun {
+		if err := e.storeHorizon(numbers); err != nil {
+			return e.Expiry, err
 		}
 	}
 	// Data objects go before their checkpoint, so that an interrupted run leaves none that the next cannot judge.
@@ -70,39 +71,6 @@ func Expire(a *archive.Archive, cutoffMs int64, dryRun bool, confirm func(Expiry
 		}
 	}
 	return e.Expiry, nil
-}
-
-// findHorizon chooses the first checkpoint that stays.
-func (e *expiry) findHorizon(numbers archive.Range, cutoffMs int64) error {
-	newest, _, err := e.archive.Newest(numbers)
-	if err != nil || newest == nil { // a later release may need what this one takes for garbage
-		return err
-	}
-	first, err := e.archive.Oldest(numbers)
-	if err != nil || first == nil {
-		return err
-	}
-	atCutoff, err := e.archive.At(numbers, cutoffMs)
-	switch {
-	case err != nil:
-		return err
-	case atCutoff == nil && numbers.First > 1:
-		e.Oldest, err = e.archive.Load(numbers.First) // an earlier run may have left work
-		return err
-	case atCutoff == nil:
-		return nil
-	}
-	e.Oldest = atCutoff
-	e.Spared = spared(first.TimeMs, atCutoff, newest)
-	if len(e.Spared) > 0 {
-		if e.Oldest, err = e.archive.At(numbers, e.Spared[0].TimeMs); err != nil || e.Oldest == nil {
-			return err
-		}
-	}
-	e.Ended = ended(first.TimeMs, e.Oldest.TimeMs, newest)
-	e.Expired = e.Oldest.Number - numbers.First
-	e.Total = numbers.Last - numbers.First + 1
-	return nil
 }
 
 // deleteAbandoned removes the uploads of failed attempts at checkpoints that stay. Only the stored
@@ -119,6 +87,7 @@ func (e *expiry) deleteAbandoned(numbers archive.Range) error {
 				e.PendingBytes += o.Size
 			}
 		}
+		maps.DeleteFunc(uploads, func(_ int64, own []env.ObjectInfo) bool { return isOrdinary(own) })
 		failure = e.deleteUnnamed(uploads)
 		return failure == nil
 	})
@@ -176,18 +145,25 @@ func (e *expiry) readHolds() error {
 
 // findLive judges the expired checkpoints.
 func (e *expiry) findLive() error {
-	kept := cmp.Or(e.Held, e.Oldest)
-	starts := neededOffsets(kept)
-	return e.archive.BackExtents(kept.Number-1, archive.Width, func(number int64, c *archive.Checkpoint, damage error) bool {
+	first := cmp.Or(e.Held, e.Oldest)
+	all, err := e.loadKept(e.kept)
+	if err != nil {
+		return err
+	}
+	needed := map[*archive.Checkpoint]map[uint64]int64{}
+	for _, kept := range append(all, first) {
+		needed[kept] = neededOffsets(kept)
+	}
+	return e.archive.BackExtents(first.Number-1, archive.Width, func(number int64, c *archive.Checkpoint, damage error) bool {
 		if damage != nil {
 			e.Damage = append(e.Damage, damage)
 			return true
 		}
-		isNeeded := number == kept.Base
-		for _, p := range c.Pieces() {
-			if start, isKept := starts[p.Copy]; isKept && p.To > start {
-				e.isLive[p.Key] = true
-				isNeeded = true
+		var isNeeded bool
+		for kept, starts := range needed {
+			if number <= kept.Number {
+				isUsed := e.markLive(c, starts)
+				isNeeded = isNeeded || isUsed || number == kept.Number || number == kept.Base
 			}
 		}
 		e.isRead[number] = true
@@ -196,6 +172,17 @@ func (e *expiry) findLive() error {
 		}
 		return true
 	})
+}
+
+// markLive notes the objects of a checkpoint that have needed offsets, and reports whether there are any.
+func (e *expiry) markLive(c *archive.Checkpoint, starts map[uint64]int64) (found bool) {
+	for _, p := range c.Pieces() {
+		if start, isKept := starts[p.Copy]; isKept && p.To > start {
+			e.isLive[p.Key] = true
+			found = true
+		}
+	}
+	return found
 }
 
 // deleteData also removes the objects of interrupted attempts, which no checkpoint names.

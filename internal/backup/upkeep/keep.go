@@ -3,8 +3,10 @@ package upkeep
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/env"
 )
 
 // This file decides what an expiry keeps, without I/O.
@@ -16,12 +18,12 @@ type LastState struct {
 }
 
 // spared returns the topics that exist at the cutoff and are complete in no checkpoint from there on,
-// with the oldest state first. firstMs is the time of the first checkpoint that has not expired.
+// with the oldest state first. It leaves out states that have expired already.
 //
 // Excluding a topic gives it up. A backup without any topic has a mistake in its pattern instead.
-func spared(firstMs int64, atCutoff, newest *archive.Checkpoint) (all []LastState) {
+func spared(times archive.Times, atCutoff, newest *archive.Checkpoint) (all []LastState) {
 	add := func(name string, ms int64) {
-		if firstMs <= ms && ms < atCutoff.TimeMs {
+		if times.Has(ms) && ms < atCutoff.TimeMs {
 			all = append(all, LastState{name, ms})
 		}
 	}
@@ -43,10 +45,11 @@ func spared(firstMs int64, atCutoff, newest *archive.Checkpoint) (all []LastStat
 	return all
 }
 
-// ended returns the names of the deleted and excluded topics whose last state is in a range of time.
-func ended(fromMs, toMs int64, newest *archive.Checkpoint) (names []string) {
+// ended returns the names of the deleted and excluded topics whose last state expires with a new horizon.
+func ended(times archive.Times, horizonMs int64, kept []LastState, newest *archive.Checkpoint) (names []string) {
 	for _, d := range newest.State.Deleted {
-		if fromMs <= d.LastMs && d.LastMs < toMs {
+		isKept := slices.ContainsFunc(kept, func(s LastState) bool { return s.TimeMs == d.LastMs })
+		if times.Has(d.LastMs) && d.LastMs < horizonMs && !isKept {
 			names = append(names, d.Name)
 		}
 	}
@@ -65,4 +68,13 @@ func neededOffsets(kept *archive.Checkpoint) map[uint64]int64 {
 		}
 	}
 	return starts
+}
+
+// isOrdinary reports whether the uploads for a checkpoint are what one small attempt leaves: an object for
+// each of the three kinds of topic at most, all by one writer. A daily expiry does not read such a checkpoint
+// to look for abandoned uploads. If there are any, they go when it expires.
+func isOrdinary(uploads []env.ObjectInfo) bool {
+	const kinds = 3
+	first, last := uploads[0].Key, uploads[len(uploads)-1].Key
+	return len(uploads) <= kinds && strings.HasPrefix(last, first[:strings.LastIndex(first, "-")])
 }

@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"testing"
@@ -23,6 +24,7 @@ func TestSparedTopics(t *testing.T) {
 		"still incomplete":               {lacking(20), lacking(20), nil, true},
 		"complete again":                 {lacking(20), topics{"t": {ID: id}}, nil, false},
 		"complete after the cutoff":      {lacking(20), lacking(60), nil, false},
+		"kept by an earlier run":         {lacking(3), lacking(3), nil, true},
 		"never complete":                 {lacking(0), lacking(0), nil, false},
 		"its complete state has expired": {lacking(5), lacking(5), nil, false},
 		"deleted after the cutoff":       {lacking(20), nil, deleted, true},
@@ -38,9 +40,9 @@ func TestSparedTopics(t *testing.T) {
 		}
 		var want []LastState
 		if c.want {
-			want = []LastState{{"t", 20}}
+			want = []LastState{{"t", cmp.Or(c.newest["t"], lacking(20)["t"]).WholeMs}}
 		}
-		if got := spared(firstMs, atCutoff, newest); !slices.Equal(got, want) {
+		if got := spared(archive.Times{OldestMs: firstMs, KeptMs: []int64{3}}, atCutoff, newest); !slices.Equal(got, want) {
 			t.Errorf("%s: the expiry spares %v, want %v", name, got, want)
 		}
 	}

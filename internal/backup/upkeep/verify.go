@@ -40,17 +40,33 @@ func Verify(a *archive.Archive, onProgress func(done, total int64)) (Report, err
 		if err != nil {
 			return Report{}, err
 		}
-		v := &verification{Archive: a, numbers: numbers, onProgress: onProgress, spans: map[uint64]*archive.Span{}}
-		if err := v.readStates(); err != nil {
-			return v.Report, err
+		v := &verification{Archive: a, onProgress: onProgress}
+		ranges := []archive.Range{numbers}
+		for _, kept := range numbers.Kept {
+			ranges = append(ranges, archive.Range{First: kept, Last: kept})
 		}
-		if err := v.readExtents(); err != nil {
-			return v.Report, err
+		for _, r := range ranges {
+			if err := v.check(r); err != nil {
+				return v.Report, err
+			}
 		}
-		if horizon, err := a.Highest(archive.HorizonPrefix); err != nil || len(v.Problems) == 0 || horizon <= numbers.First {
+		if len(v.Problems) == 0 {
+			return v.Report, nil
+		}
+		if now, err := a.Range(); err != nil || now.First == numbers.First && slices.Equal(now.Kept, numbers.Kept) {
 			return v.Report, err
 		} // an expiry has deleted objects meanwhile
 	}
+}
+
+// check verifies consecutive checkpoints.
+func (v *verification) check(numbers archive.Range) error {
+	v.numbers = numbers
+	v.spans = map[uint64]*archive.Span{}
+	if err := v.readStates(); err != nil {
+		return err
+	}
+	return v.readExtents()
 }
 
 func (v *verification) problem(format string, args ...any) {

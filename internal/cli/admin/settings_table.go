@@ -21,6 +21,8 @@ const (
 	GroupConsumer
 	StandaloneConsumer
 	ShareConsumer
+	// Backup has its own protocol client, with fixed timeouts and fetch sizes.
+	Backup
 
 	producers  = ConsoleProducer | PerfProducer
 	consumers  = GroupConsumer | StandaloneConsumer
@@ -38,15 +40,15 @@ type setting struct {
 // clientSettings are the settings that take effect, with Java's defaults. Those of TLS and SASL are
 // in the node's table. Tools name any other setting as ignored.
 var clientSettings = map[string]setting{
-	"bootstrap.servers":                  {allClients, "", anyText},
-	"client.id":                          {allClients, "", anyText},
+	"bootstrap.servers":                  {allClients | Backup, "", anyText},
+	"client.id":                          {allClients | Backup, "", anyText},
 	"connections.max.idle.ms":            {allClients, "540000", between(-1, math.MaxInt64)},
 	"default.api.timeout.ms":             {AdminClient | GroupConsumer, "60000", anyInt},
 	"metadata.max.age.ms":                {allClients, "300000", anyLong},
 	"request.timeout.ms":                 {allClients, "30000", anyInt},
 	"retry.backoff.max.ms":               {allClients, "1000", anyLong},
 	"retry.backoff.ms":                   {allClients, "100", anyLong},
-	"security.protocol":                  {allClients, config.Plaintext, anyText}, // loginOptions checks it
+	"security.protocol":                  {allClients | Backup, config.Plaintext, anyText}, // loginOptions checks it
 	"socket.connection.setup.timeout.ms": {allClients, "10000", anyLong},
 
 	"acks":                                  {producers, "all", oneOf("all", "-1", "0", "1")},

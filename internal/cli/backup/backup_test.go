@@ -96,8 +96,13 @@ func (s *site) produce(topic string, pairs ...string) {
 	}
 }
 
+// args splits a line into its arguments, within which ␣ stands for a space.
 func (s *site) args(line string) []string {
-	return strings.Fields(strings.NewReplacer(s.words...).Replace(line))[1:]
+	args := strings.Fields(strings.NewReplacer(s.words...).Replace(line))[1:]
+	for i, arg := range args {
+		args[i] = strings.ReplaceAll(arg, "␣", " ")
+	}
+	return args
 }
 
 // run runs lines, each of which must exit with a code. Their output must have the texts.

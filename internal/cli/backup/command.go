@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"regexp"
@@ -19,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
 	"github.com/ottla-io/ottla/internal/cli/serve"
+	"github.com/ottla-io/ottla/internal/cli/systemd"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/remotestore"
@@ -74,7 +76,7 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 				fmt.Fprintf(s.Err, "Warning: %s is empty in %s, so requests go to the cloud provider's public endpoint.\n", key, file)
 			}
 		}
-		e := real.New(real.Options{Logger: slog.New(serve.NewLogHandler(s.Err, logLevel(cmd)))})
+		e := real.New(real.Options{Logger: slog.New(logHandler(s.Err, logLevel(cmd)))})
 		store, err := remotestore.Open(e, url, properties, nil)
 		if err != nil {
 			return err
@@ -89,6 +91,14 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 		return fn(run)
 	}
 	return cmd
+}
+
+func logHandler(stream io.Writer, level slog.Level) slog.Handler {
+	format := func(w io.Writer) slog.Handler { return serve.NewLogHandler(w, level) }
+	if systemd.IsJournal(stream) {
+		return systemd.Handler(stream, format)
+	}
+	return format(stream)
 }
 
 // logLevel keeps the connections' log lines out of the commands that report their own errors.
@@ -123,13 +133,7 @@ func (s *session) cluster() (c cluster, err error) {
 	if err != nil {
 		return c, err
 	}
-	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(properties)), func(key string) bool {
-		layer, _, _ := strings.Cut(key, ".")
-		return slices.Contains([]string{"security", "ssl", "sasl", "config", "bootstrap"}, layer) || key == "client.id" || !admin.IsSettingName(key)
-	})
-	if len(unused) > 0 {
-		fmt.Fprintf(s.Err, "Warning: a backup uses only TLS, SASL and client.id of --command-config, so these have no effect: %s.\n", strings.Join(unused, ", "))
-	}
+	admin.NewSettings(admin.Backup, properties, nil).WarnIgnored(s.Err, c.bootstrap)
 	client, err := security.OpenClient(properties, nil, s.env.Logger())
 	if err != nil {
 		return c, err

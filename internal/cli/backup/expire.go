@@ -92,7 +92,7 @@ func (s *session) printExpiry(e upkeep.Expiry, dryRun bool) {
 		verb, tense = "Would delete", "would begin"
 	}
 	for _, last := range e.Spared {
-		s.printf("Warning: topic %s was last complete at %s, so all checkpoints since then stay; ottla backup list shows the cause. "+
+		s.printf("Warning: topic %s was last complete at %s, so that checkpoint stays, with all its topics; ottla backup list shows the cause. "+
 			"Let a backup complete the topic, or give it up with --exclude of ottla backup run.", last.Topic, archive.FormatTime(last.TimeMs))
 	}
 	if len(e.Ended) > 0 {

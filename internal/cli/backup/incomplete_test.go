@@ -58,7 +58,8 @@ func TestRestoreFailsIfAFailoverHasLeftRecordsBehind(t *testing.T) {
 	for range 15 { // the log is now as long as the checkpoint's
 		s.produce("copy", "new=1")
 	}
-	s.run(line, 1, "copy-0 lacks offsets", "cannot continue")
+	s.giveUp(s.run(line, 1, "copy-0 lacks offsets", "cannot continue"), "copy")
+	s.run(line, 0, "Restored 1 topics")
 }
 
 func TestRestoreFailsIfAFailoverHasLeftAGroupBehind(t *testing.T) {
@@ -112,6 +113,7 @@ func TestGroupsWithoutACoordinatorDoNotPassForAbsent(t *testing.T) {
 	second.Start()
 	line := restoreLine + "--rename orders=copy --dry-run"
 	s.run(line+" --groups .*", 1, "outdated or no offsets for some groups")
+	s.run(line+" --groups=", 0, "Groups: 0.")
 	s.run(line+" --groups .* --accept lag", 0, "Groups: 1.")
 	s.run(line, 0)
 }

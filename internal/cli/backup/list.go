@@ -24,7 +24,7 @@ func newList(s *command.Streams) *cobra.Command {
 	f := cmd.Flags()
 	f.String("topics", ".*", "only the topics whose whole name matches this `regex`")
 	excludeFlag(cmd)
-	f.Bool("sizes", false, "show all offsets and bytes, although that reads every checkpoint of a long backup")
+	f.Bool("sizes", false, "add the number of offsets and bytes of each topic, which reads every checkpoint")
 	f.String("at", "", "show the backup as it was at this `time`, in RFC 3339 or as a duration ago")
 	f.Bool("checkpoints", false, "list the checkpoints instead, the newest first")
 	f.Bool("json", false, "print JSON")
@@ -82,20 +82,21 @@ func (s *session) list() error {
 		if err != nil {
 			return err
 		}
-		oldest, err := a.Oldest(numbers)
+		numbers.First, numbers.Last = min(numbers.First, newest.Number), newest.Number
+		times, err := a.Times(numbers)
 		if err != nil {
 			return err
 		}
-		oldest, numbers.Last = cmp.Or(oldest, newest), newest.Number
+		times.OldestMs = min(times.OldestMs, newest.TimeMs)
 		l = listing{
-			ClusterID: newest.ClusterID, From: archive.FormatTime(oldest.TimeMs), To: archive.FormatTime(newest.TimeMs),
+			ClusterID: newest.ClusterID, From: archive.FormatTime(times.OldestMs), To: archive.FormatTime(newest.TimeMs),
 			Groups: len(newest.State.Groups), Stale: newest.Stale,
 		}
 		if s.cmd.Flags().Changed("checkpoints") {
 			l.Checkpoints, err = listCheckpoints(a, numbers, topics.Has)
 			return err
 		}
-		l.Topics, err = s.listTopics(a, numbers, oldest.TimeMs, newest, topics)
+		l.Topics, err = s.listTopics(a, numbers, times, newest, topics)
 		return err
 	})
 	if isJSON, _ := s.cmd.Flags().GetBool("json"); err == nil && isJSON {
@@ -121,12 +122,16 @@ func (s *session) newest(a *archive.Archive, numbers archive.Range, atMs int64) 
 	return c, err
 }
 
-func (s *session) listTopics(a *archive.Archive, numbers archive.Range, oldestMs int64, c *archive.Checkpoint, topics archive.Selection) (all []listedTopic, _ error) {
+func (s *session) listTopics(a *archive.Archive, numbers archive.Range, times archive.Times, c *archive.Checkpoint, topics archive.Selection) (all []listedTopic, _ error) {
 	bar := progress.NewCounter(s.Err)
 	defer bar.Clear()
 	a.OnLocate = s.locating(bar)
-	found := archive.Incarnations(oldestMs, c, topics.Has)
-	if err := a.Measure(numbers, c, found, !command.Given(s.cmd, "sizes")); err != nil {
+	found := archive.Incarnations(times, c, topics.Has)
+	effort := archive.NoSizes
+	if command.Given(s.cmd, "sizes") {
+		effort = archive.AllSizes
+	}
+	if err := a.Measure(numbers, c, found, effort); err != nil {
 		return nil, err
 	}
 	for _, t := range found {
@@ -138,8 +143,8 @@ func (s *session) listTopics(a *archive.Archive, numbers archive.Range, oldestMs
 		}
 		if t.Topic != nil {
 			listed.Lacks = t.Topic.Lacks
-			listed.Events = t.Topic.Losses(oldestMs)
-			if t.Topic.MissedMs >= oldestMs {
+			listed.Events = t.Topic.Losses(times)
+			if t.Topic.MissedMs >= times.OldestMs {
 				listed.Missed = t.Topic.Missed
 			}
 		}
@@ -186,10 +191,14 @@ func (s *session) printListing(l listing) error {
 		s.printf("Its %s are outdated or absent: %s.", section, l.Stale[section])
 	}
 	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
-	if l.Checkpoints != nil {
+	showsSizes := command.Given(s.cmd, "sizes")
+	switch {
+	case l.Checkpoints != nil:
 		fmt.Fprintln(table, "CHECKPOINT\tTIME\tINCOMPLETE")
-	} else {
+	case showsSizes:
 		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tOFFSETS\tBYTES\tNOTE")
+	default: // scripts read these columns by their position
+		fmt.Fprintln(table, "TOPIC\tPARTITIONS\tFROM\tTO\tNOTE")
 	}
 	for _, c := range l.Checkpoints {
 		fmt.Fprintf(table, "%d\t%s\t%s\n", c.Number, cmp.Or(c.Time, "-"), command.Printable(cmp.Or(c.Damage, strings.Join(c.Incomplete, " "), "-")))
@@ -209,12 +218,16 @@ func (s *session) printListing(l listing) error {
 			notes = append(notes, "missed "+t.Missed)
 		}
 		notes = append(notes, t.Events...)
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", command.Printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"),
-			numberOrDash(t.Offsets), numberOrDash(t.Bytes), command.Printable(cmp.Or(strings.Join(notes, "; "), "-")))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t", command.Printable(t.Name), t.Partitions, cmp.Or(t.From, "-"), cmp.Or(t.To, "-"))
+		if showsSizes {
+			fmt.Fprintf(table, "%s\t%s\t", numberOrDash(t.Offsets), numberOrDash(t.Bytes))
+		}
+		fmt.Fprintln(table, command.Printable(cmp.Or(strings.Join(notes, "; "), "-")))
 	}
 	err := table.Flush()
-	if !command.Given(s.cmd, "sizes") && slices.ContainsFunc(l.Topics, func(t listedTopic) bool { return t.To != "" && t.Bytes == nil }) {
-		fmt.Fprintln(s.Err, "Add --sizes for the missing figures. That reads every checkpoint.")
+	names := slices.CompactFunc(slices.Clone(l.Topics), func(a, b listedTopic) bool { return a.Name == b.Name })
+	if !showsSizes && len(names) < len(l.Topics) {
+		fmt.Fprintln(s.Err, "Some topics have had the same name. Add --sizes to see how much each one holds.")
 	}
 	return err
 }

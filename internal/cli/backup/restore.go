@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -158,6 +159,9 @@ func (s *session) restore() error {
 	if err := s.openPort(&o); err != nil {
 		return err
 	}
+	if !o.DryRun {
+		o.Scratch = s.scratch()
+	}
 	bar, lastLine := progress.NewCounter(s.Err), time.Now()
 	o.OnPlanning = s.locating(bar)
 	o.OnPlan = func(p *restore.Plan) {
@@ -188,6 +192,22 @@ func (s *session) restore() error {
 		s.printResult(plan)
 	}
 	return nil
+}
+
+// scratch returns a temporary file if there can be one. It takes little of a disk that a broker may share.
+func (s *session) scratch() archive.Scratch {
+	const maxBytes, freeSpaceDivisor = 256 << 20, 20
+	_, free, err := s.env.FS().Usage(os.TempDir())
+	if err != nil {
+		return archive.Scratch{}
+	}
+	file, err := os.CreateTemp("", "ottla-restore-")
+	if err != nil {
+		return archive.Scratch{}
+	}
+	_ = os.Remove(file.Name()) // now, so that a killed process leaves nothing
+	s.closes = append(s.closes, func() { _ = file.Close() })
+	return archive.Scratch{File: file, MaxBytes: min(maxBytes, free/freeSpaceDivisor)}
 }
 
 func (s *session) printPlan(p *restore.Plan, o restore.Options) {

@@ -29,6 +29,7 @@ first checkpoint fails, or if another backup writes to the store. It needs no ri
 	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
 	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
 	f.Bool("single-writer", false, "accept a store without conditional writes; you must make sure that no two runs overlap")
+	f.Bool("skip-hidden-offsets", false, "pass last offsets for which the cluster returns no records, as Redpanda does; a very slow record may be lost")
 	f.Uint8("fenced-exit-code", 1, "the exit `code` if another backup writes to the store, for a service manager; 1 by default")
 	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
 	return cmd
@@ -45,6 +46,7 @@ func (s *session) run() error {
 	o.FullCopyInterval, errs[3] = s.duration("full-copy-interval", time.Second)
 	o.Throttle, errs[4] = s.throttle()
 	o.IsSingleWriter = command.Given(s.cmd, "single-writer")
+	o.SkipsHidden = command.Given(s.cmd, "skip-hidden-offsets")
 	o.Once, _ = s.cmd.Flags().GetBool("once")
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
