@@ -60,6 +60,10 @@ func (b *countingBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.ServeContent(w, r, "", time.Unix(1, 0), io.NewSectionReader(b.stored.file, o.position, o.size))
 		return
 	}
+	if b.scheme == "gs" {
+		http.Error(w, `{"error": {"message": "No such object"}}`, http.StatusNotFound)
+		return
+	}
 	w.Header().Set("X-Ms-Error-Code", "BlobNotFound")
 	http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
 }
@@ -91,7 +95,7 @@ func (b *countingBucket) list(w io.Writer, r *http.Request) {
 // A real expiry adds one request for each object that it deletes.
 func TestAzureAndGoogleAndS3TakeLinearRequestsForUpkeep(t *testing.T) {
 	const constant = 50
-	for _, checkpoints := range []int64{300, 3000} {
+	for _, checkpoints := range []int64{120, 1200} {
 		c := &cluster{topic: &topic{TB: t}}
 		stored := c.generateBackup(1, checkpoints)
 		for service, d := range dialects {

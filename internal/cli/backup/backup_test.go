@@ -64,7 +64,7 @@ func securedCluster(t *testing.T, options ...ottlatest.Option) *ottlatest.Cluste
 func newClient(t *testing.T, c *ottlatest.Cluster, options ...kgo.Opt) *kgo.Client {
 	properties, err := admin.ReadProperties(c.ClientFile())
 	must(t, err)
-	login, err := admin.Options(c.Addrs(), properties)
+	login, err := admin.Options([]string{c.Brokers()[0].Addr()}, properties) // tests stop the others
 	must(t, err)
 	client, err := kgo.NewClient(append(login, options...)...)
 	must(t, err)
