@@ -110,8 +110,11 @@ func (p *Partition) updateFollower(id int32, brokerEpoch int64, part *FetchPart,
 	}
 	endMoved, startMoved := f.logEnd != offset, f.logStart != logStart
 	f.brokerEpoch, f.logEnd, f.logStart = brokerEpoch, offset, logStart
-	// A stream confirms many times per round trip, so its target stays while the records up to it are in flight.
-	if isInFlight := offset < f.lastFetchLeaderEnd && f.lastFetchLeaderEnd <= part.sentOffset; !isInFlight {
+	// A stream confirms far more often than a follower fetches. So a target that is not reached stays while
+	// the records up to it are in flight, and while the partition waits for its turn.
+	isInFlight := f.lastFetchLeaderEnd <= part.sentOffset
+	awaitsTurn := !endMoved && leaderEnd > f.lastFetchLeaderEnd
+	if offset >= f.lastFetchLeaderEnd || !isInFlight && !awaitsTurn {
 		f.lastFetch, f.lastFetchLeaderEnd = now, leaderEnd
 	}
 	outsideISR := !f.inISR && !f.joining

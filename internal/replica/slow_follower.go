@@ -7,8 +7,8 @@ import (
 )
 
 // A follower in the ISR is slow once it has not been caught up for slowLag. The connections that write
-// to its partition then have one request in progress, as in Kafka, so it leaves the ISR only under a
-// load that would remove it from Kafka's too. See docs/design/backpressure.md.
+// to its partition then have one request in progress, as in Kafka, so that pipelined requests do not
+// evict it. See docs/design/backpressure.md.
 const slowLag = time.Second
 
 // followersBehind returns the members of the ISR that have not been caught up for lag. The caller holds

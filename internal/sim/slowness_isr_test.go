@@ -59,3 +59,16 @@ func TestPipelinedRequestsEvictNoFollower(t *testing.T) {
 		}
 	}
 }
+
+// A Fetch response would have one batch of each partition, which is all that the follower lacked at its request.
+func TestPartitionsThatWaitForTheirTurnKeepTheirISR(t *testing.T) {
+	r := slownessPlan{
+		seed: 1, topics: 8, replicas: []int32{1, 2}, streaming: true, settings: []string{"replica.lag.time.max.ms=15000"},
+		producers: 16, producer: producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 1},
+	}.start(t)
+	r.shapeLinks(3_000_000, time.Millisecond)
+	r.startProducers()
+	if r.RunUntil(31*time.Second, r.hasShrunk) {
+		t.Error("two producers on each partition have evicted the follower")
+	}
+}

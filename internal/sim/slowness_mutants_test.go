@@ -4,6 +4,9 @@ func init() {
 	mutantsByTest["TestPipelinedRequestsEvictNoFollower"] = []mutant{
 		{"a connection ignores a slow follower", "server/flow.go", "if isSlow ||", "if !ON && isSlow ||"},
 	}
+	mutantsByTest["TestPartitionsThatWaitForTheirTurnKeepTheirISR"] = []mutant{
+		{"a probe counts as a fetch", "replica/high_watermark.go", "awaitsTurn := ", "awaitsTurn := !ON && "},
+	}
 	mutantsByTest["TestAStallUsesUpNoProducersRetries"] = []mutant{
 		{"a slow connection keeps its window", "server/flow.go", "		x.conn.drain()\n", "		if !ON {\n			x.conn.drain()\n		}\n"},
 	}
