@@ -21,8 +21,8 @@ func TestMetrics(t *testing.T) {
 		return operation.Result[int]{}, nil
 	}, nil, func(_ int, err error) { late = err != nil })
 	w.env.run()
-	events, wait := m.ProcessingTime.Summarize(0).Count-took.Count, m.QueueTime.Summarize(0).Sum-waited.Sum
-	if !late || m.TimedOut.Load() != 1 || events != 1 || wait != 3*time.Second {
+	events, wait := m.ProcessingTime.Summarize(0).Count-took.Count, m.QueueTime.Summarize(0).SumMs-waited.SumMs
+	if !late || m.TimedOut.Load() != 1 || events != 1 || wait != 3000 {
 		t.Errorf("late: %t, %d timed out, %d events, waited %v", late, m.TimedOut.Load(), events, wait)
 	}
 }

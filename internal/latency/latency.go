@@ -29,6 +29,9 @@ type Histogram struct {
 
 	mu     sync.Mutex // of those who look
 	turned time.Duration
+	// sumMicros is what Summarize has taken out of the tallies. Requests wait concurrently, so their
+	// total outgrows an integer within the uptime of a node.
+	sumMicros float64
 }
 
 // tally is the observations of one stripe.
@@ -89,7 +92,7 @@ func upper(bucket int) int64 {
 // Summary is what a histogram says.
 type Summary struct {
 	Count int64
-	Sum   time.Duration
+	SumMs float64
 	// Quantiles are those that were asked for, at most a quarter too large. They are 0 if nothing happened lately.
 	Quantiles []time.Duration
 }
@@ -119,8 +122,9 @@ func (h *Histogram) Summarize(now time.Duration, quantiles ...float64) Summary {
 			total += n
 		}
 		s.Count += t.count.Load()
-		s.Sum += time.Duration(t.sum.Load()) * time.Microsecond
+		h.sumMicros += float64(t.sum.Swap(0))
 	}
+	s.SumMs = h.sumMicros / 1000
 	for _, q := range quantiles {
 		s.Quantiles = append(s.Quantiles, quantile(&counts, int64(q*float64(total-1))+1))
 	}

@@ -30,8 +30,8 @@ func TestSummary(t *testing.T) {
 	}
 	h.Observe(-time.Second)
 	s := look(ms(1))
-	if s.Count != 101 || s.Sum != ms(5050) {
-		t.Errorf("%d took %v", s.Count, s.Sum)
+	if s.Count != 101 || s.SumMs != 5050 {
+		t.Errorf("%d took %v", s.Count, s.SumMs)
 	}
 	for i, want := range []time.Duration{ms(50), ms(99), ms(100)} {
 		if got := s.Quantiles[i]; got < want || got > want*5/4 {
@@ -50,5 +50,17 @@ func TestSummary(t *testing.T) {
 	}
 	if got := look(3 * turn).Count; got != 103 {
 		t.Errorf("%d since the start", got)
+	}
+}
+
+// Each observation stands for one day of 100,000 waiting fetches.
+func TestSumRisesForTenYears(t *testing.T) {
+	const daily = 100_000 * 24 * time.Hour
+	var h Histogram
+	for day := 1.0; day <= 3650; day++ {
+		h.Observe(daily)
+		if ratio := h.Summarize(0).SumMs / (day * float64(daily.Milliseconds())); ratio < 0.999999 || ratio > 1.000001 {
+			t.Fatalf("on day %v, the sum is %v times the time waited", day, ratio)
+		}
 	}
 }

@@ -137,7 +137,7 @@ var quantiles = []float64{0.5, 0.75, 0.95, 0.99, 0.999}
 func (e *exposition) summaries(name, help string, labels ...string) func(s latency.Summary, values ...string) {
 	f := e.declare(dto.MetricType_SUMMARY, name, help, labels)
 	return func(s latency.Summary, values ...string) {
-		out := &dto.Summary{SampleCount: new(uint64(s.Count)), SampleSum: new(millis(s.Sum))}
+		out := &dto.Summary{SampleCount: new(uint64(s.Count)), SampleSum: new(s.SumMs)}
 		for i := range quantiles {
 			out.Quantile = append(out.Quantile, &dto.Quantile{Quantile: &quantiles[i], Value: new(millis(s.Quantiles[i]))})
 		}

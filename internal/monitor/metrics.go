@@ -73,7 +73,7 @@ func (c *collector) quorum(e *exposition) {
 	commits := q.CommitLatency.Summarize(c.n.Env().Monotonic(), 1)
 	if commits.Count > 0 {
 		e.gauge("kafka_server_raftmetrics_commit_latency_avg", "Milliseconds from the append of a batch until it was committed, on average since this node's start.",
-			millis(commits.Sum)/float64(commits.Count))
+			commits.SumMs/float64(commits.Count))
 		e.gauge("kafka_server_raftmetrics_commit_latency_max", "The longest of them in the last one to two minutes.", millis(commits.Quantiles[0]))
 	}
 }
