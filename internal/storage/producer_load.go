@@ -52,6 +52,9 @@ func (l *Log) loadProducers(segments []*segment.Segment, end int64) (from int64,
 		return 0, err
 	}
 	from = max(l.snapshotOffset, 0)
+	if l.gapless { // the metadata log has no producers, and may have a week of batches since that snapshot
+		return from, nil
+	}
 	return from, replayProducers(l.producers, segments, from, end)
 }
 

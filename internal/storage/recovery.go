@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 
@@ -117,9 +116,7 @@ func (ld *loader) reindex(s *segment.Segment) (validBytes int64, err error) {
 		return 0, err
 	}
 	defer f.Unpin()
-	buffered := &segment.ReadAhead{File: f}
-	defer buffered.Release()
-	return ld.replay(s, buffered, s.Size.Load())
+	return ld.replay(s, f, s.Size.Load())
 }
 
 // dropAfter removes the segments after segment i, because records between segment i and them are
@@ -218,19 +215,8 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 	lastOffset := s.Base - 1
 	validBytes := int64(0)
 	var batchErr error
-	buf := env.NewBuffer(64 << 10)
-	defer func() { buf.Release() }()
-	err := segment.ScanFile(f, 0, size, func(h record.Batch, p int64) bool {
-		n := h.Length()
-		if n > len(buf.B) {
-			buf.Release()
-			buf = env.NewBuffer(n)
-		}
-		b := record.Batch(buf.B[:n])
-		if _, err := f.ReadAt(b, p); err != nil && !errors.Is(err, io.EOF) {
-			batchErr = err
-			return false
-		}
+	err := segment.ScanBatches(f, size, func(b record.Batch, p int64) bool {
+		n := len(b)
 		problem := segment.BatchProblem(b, lastOffset)
 		// The CRC does not cover the base offset. If the batch skips offsets and a torn write may
 		// have changed its base offset, check that it still ends before whatever follows it.
@@ -280,7 +266,7 @@ func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int
 // where those epochs started, so their start offsets are taken from the checkpoint file.
 func (ld *loader) replayEpoch(b record.Batch, from int64) {
 	epoch, start := b.LeaderEpoch(), b.BaseOffset()
-	if epoch < 0 || epoch <= ld.l.epochs.Latest() {
+	if epoch < 0 || epoch <= ld.l.epochs.LatestLocked() { // nobody else has the log yet
 		return
 	}
 	var compactedEpochs []checkpoint.EpochStart

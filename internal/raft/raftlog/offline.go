@@ -11,6 +11,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // ReadStored calls fn with the batches of the newest snapshot and of the log after it, committed or
@@ -73,8 +76,10 @@ func readStoredSegment(fsys env.FS, path string, from int64, fn func(codec.Batch
 	}
 	defer f.Close()
 	size, err := f.Size()
-	for position := int64(0); err == nil && position < size; {
-		raw, err := codec.ReadAt(f, position, size)
+	buffered := &segment.ReadAhead{File: f}
+	defer buffered.Release()
+	for position := positionBelow(fsys, path, f, size, from); err == nil && position < size; {
+		raw, err := codec.ReadAt(buffered, position, size)
 		if err != nil {
 			return err
 		}
@@ -89,6 +94,25 @@ func readStoredSegment(fsys env.FS, path string, from int64, fn func(codec.Batch
 		fn(b)
 	}
 	return err
+}
+
+// positionBelow returns the position of a batch that ends shortly below offset, or 0. It takes the
+// position from the segment's offset index, and trusts it only if the batch there confirms it.
+func positionBelow(fsys env.FS, path string, records env.File, size, offset int64) int64 {
+	base, _ := SegmentBase(filepath.Base(path))
+	if offset <= base {
+		return 0
+	}
+	f, err := fsys.Open(strings.TrimSuffix(path, SegmentSuffix)+layout.OffsetIndexSuffix, os.O_RDONLY, 0)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	entry := index.SearchFile(f, base, offset-1)
+	if b, err := codec.ReadAt(records, entry.Position, size); err != nil || b.LastOffset() > entry.Offset {
+		return 0
+	}
+	return entry.Position
 }
 
 // SegmentSuffix ends the name of a segment's file.

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"slices"
 	"sort"
+
+	"github.com/ottla-io/ottla/internal/env"
 )
 
-// The functions of this file search the index files of a remote segment, held in memory.
+// The functions of this file search index files that belong to no open log, such as those of a
+// remote segment.
 
 // FloorPosition returns the position of the last entry of an offset index at or below offset, or 0.
 func FloorPosition(file []byte, base, offset int64) int64 {
@@ -18,6 +21,27 @@ func FloorPosition(file []byte, base, offset int64) int64 {
 		return 0
 	}
 	return field(above-1, 4)
+}
+
+// SearchFile returns the last entry at or below offset in an offset index that no log has opened,
+// or the zero entry. The file may end in preallocated zeros. What cannot be read counts as absent.
+func SearchFile(f env.File, base, offset int64) OffsetEntry {
+	entry := func(i int) OffsetEntry {
+		var e [OffsetEntrySize]byte
+		if _, err := f.ReadAt(e[:], int64(i)*OffsetEntrySize); err != nil {
+			return OffsetEntry{}
+		}
+		return OffsetEntry{base + int64(binary.BigEndian.Uint32(e[:])), int64(binary.BigEndian.Uint32(e[4:]))}
+	}
+	size, _ := f.Size()
+	above := sort.Search(int(size/OffsetEntrySize), func(i int) bool {
+		e := entry(i)
+		return e.Position == 0 || e.Offset > offset
+	})
+	if above == 0 {
+		return OffsetEntry{}
+	}
+	return entry(above - 1)
 }
 
 // TimeBefore returns the last entry of a time index whose timestamp is below ms.

@@ -1,6 +1,12 @@
 package segment
 
-import "github.com/ottla-io/ottla/internal/env"
+import (
+	"errors"
+	"io"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/record"
+)
 
 const (
 	readAheadBytes = 128 << 10
@@ -45,4 +51,50 @@ func (r *ReadAhead) Release() {
 	if r.buf != nil {
 		r.buf.Release()
 	}
+}
+
+// ScanBatches is like ScanFile from position 0, but passes whole batches. Each is valid until fn returns.
+func ScanBatches(f env.File, end int64, fn func(b record.Batch, position int64) bool) error {
+	r := &ReadAhead{File: f}
+	defer r.Release()
+	header := headerBuffers.Get().(*[]byte)
+	defer headerBuffers.Put(header)
+	buf := env.NewBuffer(64 << 10)
+	defer func() { buf.Release() }()
+	for position := int64(0); position < end; {
+		b := r.bufferedBatch(position, end)
+		if b == nil {
+			h, err := readHeader(r, *header, position, end)
+			if err != nil {
+				return err
+			}
+			if h.Length() > len(buf.B) {
+				buf.Release()
+				buf = env.NewBuffer(h.Length())
+			}
+			b = buf.B[:h.Length()]
+			if _, err := r.ReadAt(b, position); err != nil && !errors.Is(err, io.EOF) {
+				return err
+			}
+		}
+		if !fn(b, position) {
+			return nil
+		}
+		position += int64(len(b))
+	}
+	return nil
+}
+
+// bufferedBatch returns the batch at a position without copying it, or nil unless the window holds all of it.
+func (r *ReadAhead) bufferedBatch(at, end int64) record.Batch {
+	if !r.holds(nil, at) {
+		return nil
+	}
+	rest := r.window[at-r.start:]
+	n, err := record.NextSize(rest)
+	if err != nil || n > len(rest) || at+int64(n) > end {
+		return nil
+	}
+	r.previous = at
+	return rest[:n]
 }
