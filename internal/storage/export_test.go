@@ -27,3 +27,12 @@ func (l *Log) HasCleanedFile() bool {
 	_, err := l.fsys.Stat(l.view().segments[0].Path(layout.LogSuffix) + layout.CleanedSuffix)
 	return err == nil
 }
+
+// BlocksAppends reports whether the append lock is held.
+func (l *Log) BlocksAppends() bool {
+	isFree := l.mu.TryLock()
+	if isFree {
+		l.mu.Unlock()
+	}
+	return !isFree
+}

@@ -2,9 +2,6 @@ package storage
 
 import (
 	"errors"
-	"slices"
-
-	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // Close closes the log cleanly. It flushes everything, and writes a producer snapshot at the log
@@ -54,7 +51,7 @@ func (l *Log) prepareCleanClose() error {
 	}
 	// Keep only the producer snapshots at the log end offset and at the starts of segments.
 	if err := l.removeSnapshots(func(o int64) bool {
-		return o != v.end && !slices.ContainsFunc(v.segments, func(s *segment.Segment) bool { return s.Base == o })
+		return o != v.end && v.segments[max(v.find(o), 0)].Base != o
 	}); err != nil {
 		return err
 	}

@@ -51,35 +51,56 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	if l.cfg.Load().uploads() {
 		return l.deleteCopiedSegments(nowMs)
 	}
+	for {
+		deleted, err := l.deleteSomeOldSegments(nowMs)
+		if err != nil || deleted == 0 {
+			return err
+		}
+		if err := l.FlushEpochs(); err != nil || deleted < segmentsPerDeletion {
+			return err
+		}
+		// The flush removes these segments' producer snapshots, which would otherwise all be left to
+		// one later flush.
+		if err := l.flushTo(l.view().segments[0].Base); err != nil {
+			return err
+		}
+	}
+}
+
+// segmentsPerDeletion bounds the segments that retention examines and renames while appends wait.
+const segmentsPerDeletion = 16
+
+// deleteSomeOldSegments deletes up to segmentsPerDeletion segments, and returns their number.
+func (l *Log) deleteSomeOldSegments(nowMs int64) (int, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cfg := l.cfg.Load()
 	if l.failure != nil || l.closed || cfg.Provisional || cfg.uploads() {
-		return nil
+		return 0, nil
 	}
 	// The topic is tiered with uploads disabled, and still has remote segments. Deleting a local
 	// segment would raise the log start offset past them, so they must expire first.
 	if l.IsRemote(l.start.Load()) {
-		return nil
+		return 0, nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
 	if n == len(l.published.segments) && !l.space.Allows(space.Essential) {
 		n-- // deleting the active segment needs a new one, so the others must free some space first
 	}
 	if n == 0 {
-		return nil
+		return 0, nil
 	}
 	v := l.published
 	if n == len(v.segments) { // a log always has a segment, so start an empty one
 		if err := l.roll(v.end, nowMs, cfg); err != nil {
-			return l.failOnError(err)
+			return 0, l.failOnError(err)
 		}
 		v = l.published
 	}
 	l.reportRemoval(Removal{Kind: SegmentDeletion, From: v.segments[0].Base, To: v.segments[n].Base, Reason: reason})
-	return l.failOnError(l.deleteFirstAndAdvanceStart(v, n))
+	return n, l.failOnError(l.deleteFirstAndAdvanceStart(v, n))
 }
 
 // deleteFirstAndAdvanceStart deletes the first n segments, and raises the log start offset to the
@@ -105,10 +126,7 @@ func (l *Log) removeFirst(v view, n int) error {
 			return err
 		}
 	}
-	if err := l.removeSegments(v.segments[:n]); err != nil {
-		return err
-	}
-	return l.epochs.Flush()
+	return l.removeSegments(v.segments[:n])
 }
 
 // removeOldSnapshots removes the producer snapshots below the first segment. It does nothing until
@@ -122,8 +140,8 @@ func (l *Log) removeOldSnapshots() error {
 	return l.removeSnapshots(func(o int64) bool { return o < first })
 }
 
-// countDeletable returns how many segments at the start of the log can be deleted, and why. A
-// segment with uncommitted records is never deleted.
+// countDeletable returns how many segments at the start of the log can be deleted in one step, and
+// why. A segment with uncommitted records is never deleted.
 func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 	v := l.published
 	excessBytes := int64(-1)
@@ -135,7 +153,7 @@ func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 	for i, s := range v.segments {
 		size, end := v.bounds(i)
 		isActive := i == len(v.segments)-1
-		if end > l.highWatermark.Load() || isActive && size == 0 {
+		if n == segmentsPerDeletion || end > l.highWatermark.Load() || isActive && size == 0 {
 			break
 		}
 		reason := ""
