@@ -21,7 +21,11 @@ const (
 )
 
 // Sized is a State that can tell its memory.
-type Sized interface{ Bytes() int64 }
+type Sized interface {
+	// Bytes also reports whether some of the state can go without a record. If none can, the shard
+	// does not measure again until it has written or admitted something.
+	Bytes() (bytes int64, transient bool)
+}
 
 // memory is what a shard has charged.
 type memory struct {
@@ -50,9 +54,10 @@ func (sh *Shard) Admit(s budget.Standing, bytes int, from budget.Requester) erro
 
 func (sh *Shard) startCharging() {
 	if state, ok := sh.state.(Sized); ok && sh.cfg.Budget != nil {
-		sh.memory = memory{measured: state.Bytes(), timer: sh.NewTimer("measure state", sh.measure)}
+		bytes, transient := state.Bytes()
+		sh.memory = memory{measured: bytes, timer: sh.NewTimer("measure state", sh.measure)}
 		sh.cfg.Budget.AddStored(sh.memory.measured)
-		if sh.memory.measured > 0 {
+		if transient {
 			sh.memory.timer.Reset(measureInterval)
 		}
 	}
@@ -81,10 +86,11 @@ func (sh *Shard) charge(bytes int64) {
 }
 
 func (sh *Shard) measure() {
-	m, bytes := &sh.memory, sh.state.(Sized).Bytes()
+	m := &sh.memory
+	bytes, transient := sh.state.(Sized).Bytes()
 	sh.cfg.Budget.Add(bytes - m.measured - m.estimated)
 	m.measured, m.estimated, m.measuredAt = bytes, 0, sh.env.Monotonic()
-	if bytes > 0 {
+	if transient {
 		m.timer.Reset(measureInterval)
 	}
 }

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -251,17 +249,16 @@ func (s *shard) deleteOffsets(
 // deleteOffsetsOfTopics removes all groups' offsets for deleted topics. It keeps offsets that
 // belong to a newer topic with the same name.
 func (s *shard) deleteOffsetsOfTopics(topics []Topic) {
+	deleted := make(map[string]uuid.UUID, len(topics))
+	for _, t := range topics {
+		deleted[t.Name] = t.ID
+	}
 	var records []coordinator.Record
-	for _, g := range s.sortedGroups() {
-		for _, tp := range s.offsets.partitionsOf(g.groupID()) {
-			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Name == tp.topic })
-			if i < 0 {
-				continue
+	for _, group := range s.offsets.groupsOf(deleted) {
+		for _, tp := range s.offsets.partitionsOf(group) {
+			if id, ok := deleted[tp.topic]; ok && !s.offsets.belongsToOtherTopic(group, tp, id) {
+				records = append(records, offsetTombstone(group, tp.topic, tp.partition))
 			}
-			if s.offsets.belongsToOtherTopic(g.groupID(), tp, topics[i].ID) {
-				continue
-			}
-			records = append(records, offsetTombstone(g.groupID(), tp.topic, tp.partition))
 		}
 	}
 	if len(records) == 0 {

@@ -1,6 +1,9 @@
 package group
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
 )
@@ -10,24 +13,15 @@ import (
 func (s *shard) expireOffsets() {
 	s.expirationTimer.Reset(s.cfg.RetentionCheckInterval)
 	nowMs := s.rt.ExpiryTime().UnixMilli()
+	due := map[string][]coordinator.Record{}
+	for id, g := range s.groups {
+		if tombstones := s.expiredRecords(g, nowMs); len(tombstones) > 0 {
+			due[id] = tombstones
+		}
+	}
 	var records []coordinator.Record
-	for _, g := range s.sortedGroups() {
-		// Skip share groups: their progress is in __share_group_state, and Kafka never expires it.
-		// Also skip groups that have records of a type that only a newer release knows, because
-		// such a group may be in use in a way that this release cannot see.
-		if g.groupType() == shareType || len(s.unknownRecords[g.groupID()]) > 0 {
-			continue
-		}
-		expired, allExpired := s.expiredOffsets(g, nowMs)
-		records = append(records, expired...)
-		// Keep a streams group whose topology description was stored by a plugin of a Kafka broker.
-		// Only that plugin can delete the description.
-		if streamsGroup, ok := groupAs[*streams.Group](s, g.groupID()); ok && streamsGroup.HasStoredDescription() {
-			continue
-		}
-		if allExpired && g.isEmpty() && len(s.offsets.openProducers[g.groupID()]) == 0 {
-			records = append(records, groupTombstones(g)...)
-		}
+	for _, id := range slices.Sorted(maps.Keys(due)) {
+		records = append(records, due[id]...)
 	}
 	if len(records) > 0 {
 		s.rt.Logger().Info("Deleting expired offsets and empty groups", "tombstones", len(records), "retention", s.cfg.OffsetsRetention)
@@ -37,6 +31,26 @@ func (s *shard) expireOffsets() {
 			}
 		})
 	}
+}
+
+// expiredRecords returns the tombstones of a group's expired offsets, and of the group if it has expired too.
+func (s *shard) expiredRecords(g anyGroup, nowMs int64) []coordinator.Record {
+	// Skip share groups: their progress is in __share_group_state, and Kafka never expires it.
+	// Also skip groups that have records of a type that only a newer release knows, because
+	// such a group may be in use in a way that this release cannot see.
+	if g.groupType() == shareType || len(s.unknownRecords[g.groupID()]) > 0 {
+		return nil
+	}
+	tombstones, allExpired := s.expiredOffsets(g, nowMs)
+	if !allExpired || !g.isEmpty() || len(s.offsets.openProducers[g.groupID()]) > 0 {
+		return tombstones
+	}
+	// Keep a streams group whose topology description was stored by a plugin of a Kafka broker.
+	// Only that plugin can delete the description.
+	if streamsGroup, ok := groupAs[*streams.Group](s, g.groupID()); ok && streamsGroup.HasStoredDescription() {
+		return tombstones
+	}
+	return append(tombstones, groupTombstones(g)...)
 }
 
 // expiredOffsets returns tombstones for a group's expired offsets, and whether all of the group's
@@ -50,19 +64,22 @@ func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinato
 	if !canExpire {
 		return nil, false
 	}
-	allExpired = true
-	for tp, o := range offsets.all() {
+	var due []topicPartition
+	for _, e := range offsets.entries {
+		tp, o := e.key, e.value
 		expired := nowMs-startMs(o) >= s.cfg.OffsetsRetention.Milliseconds()
 		if o.expireTimeMs >= 0 {
 			expired = nowMs >= o.expireTimeMs
 		}
-		if !expired || g.subscribedTo(tp.topic) || s.offsets.hasPending(g.groupID(), tp.topic, tp.partition) {
-			allExpired = false
-			continue
+		if expired && !g.subscribedTo(tp.topic) && !s.offsets.hasPending(g.groupID(), tp.topic, tp.partition) {
+			due = append(due, tp)
 		}
+	}
+	slices.SortFunc(due, compareTopicPartition)
+	for _, tp := range due {
 		tombstones = append(tombstones, offsetTombstone(g.groupID(), tp.topic, tp.partition))
 	}
-	return tombstones, allExpired
+	return tombstones, len(due) == offsets.count()
 }
 
 // retentionStart returns a function that gives the start of an offset's retention period. For an

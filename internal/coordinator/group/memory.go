@@ -18,29 +18,34 @@ const (
 	recordBytes, recordExpansion = 300, 3
 )
 
-// Bytes implements coordinator.Sized.
-func (s *shard) Bytes() int64 {
-	n := s.offsets.committed.bytes()
+// Bytes implements coordinator.Sized. Pending offsets and the members of classic groups can go
+// without a record.
+func (s *shard) Bytes() (bytes int64, transient bool) {
+	n := s.offsets.committedBytes
 	for _, pending := range s.offsets.pending {
 		n += pending.bytes()
+		transient = true
 	}
 	for id, g := range s.groups {
 		n += groupBytes + len(id)
 		switch g := g.(type) {
 		case *classicGroup:
 			n += g.bytes()
+			transient = transient || len(g.members)+len(g.pendingMembers) > 0
 		case *serverAssignedGroup:
 			n += g.totalBytes
 		}
 	}
-	return int64(n)
+	return int64(n), transient
 }
+
+func sizeOfOffset(topic string, o offset) int { return offsetBytes + len(topic) + len(o.metadata) }
 
 func (g groupOffsets) bytes() (n int) {
 	for id, t := range g {
 		n += len(id)
 		for i := range t.entries {
-			n += offsetBytes + len(t.entries[i].key.topic) + len(t.entries[i].value.metadata)
+			n += sizeOfOffset(t.entries[i].key.topic, t.entries[i].value)
 		}
 	}
 	return n

@@ -31,6 +31,10 @@ type offsets struct {
 	committed     groupOffsets
 	pending       map[int64]groupOffsets        // by producer id, until the transaction's marker
 	openProducers map[string]map[int64]struct{} // by group: the producers with pending offsets
+
+	// These sum up committed, so that neither a topic's deletion nor the budget has to visit it.
+	countByTopic   map[string]int
+	committedBytes int
 }
 
 func newOffsets() offsets {
@@ -38,7 +42,51 @@ func newOffsets() offsets {
 		committed:     make(groupOffsets),
 		pending:       make(map[int64]groupOffsets),
 		openProducers: make(map[string]map[int64]struct{}),
+		countByTopic:  make(map[string]int),
 	}
+}
+
+func (o *offsets) putCommitted(group, topic string, partition int32, v offset) {
+	o.committedBytes += sizeOfOffset(topic, v)
+	if old, replaced := o.committed.put(group, topic, partition, v); replaced {
+		o.committedBytes -= sizeOfOffset(topic, old)
+		return
+	}
+	o.countByTopic[topic]++
+	if o.committed[group].count() == 1 {
+		o.committedBytes += len(group)
+	}
+}
+
+func (o *offsets) removeCommitted(group, topic string, partition int32) {
+	old, ok := o.committed[group].get(topic, partition)
+	if !ok {
+		return
+	}
+	o.committed.remove(group, topic, partition)
+	o.committedBytes -= sizeOfOffset(topic, old)
+	if o.committed[group] == nil {
+		o.committedBytes -= len(group)
+	}
+	o.countByTopic[topic]--
+	if o.countByTopic[topic] == 0 {
+		delete(o.countByTopic, topic)
+	}
+}
+
+// groupsOf lists the groups with a committed or pending offset for one of the topics, sorted.
+func (o *offsets) groupsOf(topics map[string]uuid.UUID) (groups []string) {
+	for name := range topics {
+		if o.countByTopic[name] > 0 {
+			groups = o.committed.withTopics(topics)
+			break
+		}
+	}
+	for _, pending := range o.pending {
+		groups = append(groups, pending.withTopics(topics)...)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 // hasPending reports whether an open transaction may change the partition's offset (KIP-447).
@@ -87,7 +135,7 @@ func offsetFromValue(v *protocol.OffsetCommitValue, recordOffset int64) offset {
 // replayCommit stores an offset as committed, or as pending if it is part of a transaction.
 func (o *offsets) replayCommit(producerID int64, group, topic string, partition int32, v offset) {
 	if producerID < 0 {
-		o.committed.put(group, topic, partition, v)
+		o.putCommitted(group, topic, partition, v)
 		return
 	}
 	if o.pending[producerID] == nil {
@@ -102,7 +150,7 @@ func (o *offsets) replayCommit(producerID int64, group, topic string, partition 
 
 // replayTombstone removes a partition's committed offset and its pending offsets.
 func (o *offsets) replayTombstone(group, topic string, partition int32) {
-	o.committed.remove(group, topic, partition)
+	o.removeCommitted(group, topic, partition)
 	for producer := range o.openProducers[group] {
 		o.pending[producer].remove(group, topic, partition)
 		if _, remains := o.pending[producer][group]; !remains {
@@ -137,7 +185,7 @@ func (o *offsets) replayEnd(producerID int64, commit bool) {
 			if old, ok := o.committed[group].get(tp.topic, tp.partition); ok && old.recordOffset >= v.recordOffset {
 				continue
 			}
-			o.committed.put(group, tp.topic, tp.partition, v)
+			o.putCommitted(group, tp.topic, tp.partition, v)
 		}
 	}
 }

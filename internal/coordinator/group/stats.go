@@ -6,6 +6,8 @@ import "github.com/ottla-io/ottla/internal/coordinator"
 type Summary struct {
 	ID, Type, State string
 	Offsets         int // partitions with a committed offset
+	LastCommitMs    int64
+	HasMembers      bool
 }
 
 // Summaries lists the groups of all partitions that this coordinator has loaded, in no particular
@@ -14,7 +16,12 @@ func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, len(sh.groups))
 		for id, g := range sh.groups {
-			list = append(list, Summary{id, g.groupType().String(), g.stateName(), sh.offsets.committed[id].count()})
+			summary := Summary{ID: id, Type: g.groupType().String(), State: g.stateName(), HasMembers: !g.isEmpty()}
+			if offsets := sh.offsets.committed[id]; offsets != nil {
+				summary.Offsets = offsets.count()
+				summary.LastCommitMs = offsets.lastCommitMs
+			}
+			list = append(list, summary)
 		}
 		return list
 	}, done)

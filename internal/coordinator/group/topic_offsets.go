@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 type topicPartition struct {
@@ -19,6 +21,8 @@ func compareTopicPartition(a, b topicPartition) int {
 type topicOffsets struct {
 	entries []offsetEntry          // unordered
 	index   map[topicPartition]int // positions in entries; nil up to maxScanned entries
+	// lastCommitMs is the latest commit time that any entry has had.
+	lastCommitMs int64
 }
 
 type offsetEntry struct {
@@ -76,10 +80,13 @@ func (t *topicOffsets) all() iter.Seq2[topicPartition, offset] {
 	}
 }
 
-func (t *topicOffsets) put(tp topicPartition, o offset) {
+// put returns the offset that it has replaced, if there was one.
+func (t *topicOffsets) put(tp topicPartition, o offset) (old offset, replaced bool) {
+	t.lastCommitMs = max(t.lastCommitMs, o.commitTimeMs)
 	if i, ok := t.find(tp); ok {
+		old = t.entries[i].value
 		t.entries[i].value = o
-		return
+		return old, true
 	}
 	t.entries = append(t.entries, offsetEntry{tp, o})
 	if t.index == nil && len(t.entries) > maxScanned {
@@ -90,6 +97,7 @@ func (t *topicOffsets) put(tp topicPartition, o offset) {
 	for i := len(t.index); t.index != nil && i < len(t.entries); i++ {
 		t.index[t.entries[i].key] = i
 	}
+	return offset{}, false
 }
 
 // removeAt removes an entry by moving the last entry into its place.
@@ -106,13 +114,13 @@ func (t *topicOffsets) removeAt(i int) {
 // groupOffsets maps a group id to its offsets. A group without offsets has no entry.
 type groupOffsets map[string]*topicOffsets
 
-func (g groupOffsets) put(group, topic string, partition int32, o offset) {
+func (g groupOffsets) put(group, topic string, partition int32, o offset) (old offset, replaced bool) {
 	t := g[group]
 	if t == nil {
 		t = new(topicOffsets)
 		g[group] = t
 	}
-	t.put(topicPartition{topic, partition}, o)
+	return t.put(topicPartition{topic, partition}, o)
 }
 
 func (g groupOffsets) remove(group, topic string, partition int32) {
@@ -123,4 +131,17 @@ func (g groupOffsets) remove(group, topic string, partition int32) {
 			delete(g, group)
 		}
 	}
+}
+
+// withTopics returns the groups that have an offset for one of the topics, in no order.
+func (g groupOffsets) withTopics(topics map[string]uuid.UUID) (groups []string) {
+	for id, t := range g {
+		for i := range t.entries {
+			if _, ok := topics[t.entries[i].key.topic]; ok {
+				groups = append(groups, id)
+				break
+			}
+		}
+	}
+	return groups
 }

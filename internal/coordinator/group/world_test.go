@@ -99,6 +99,7 @@ func (w *world) state() string {
 
 func (s *shard) dump() string {
 	var out strings.Builder
+	s.offsets.checkTotals()
 	for _, g := range s.sortedGroups() {
 		fmt.Fprintf(&out, "%s %s %s", g.groupID(), g.groupType(), g.stateName())
 		switch g := g.(type) {

@@ -14,12 +14,7 @@ func sizeOf(id string, t transaction) int {
 }
 
 // Bytes implements coordinator.Sized.
-func (s *shard) Bytes() (n int64) {
-	for id, t := range s.transactions {
-		n += int64(sizeOf(id, t))
-	}
-	return n
-}
+func (s *shard) Bytes() (bytes int64, transient bool) { return int64(s.bytes), false }
 
 // admit asks for room for a new transactional id, or for more partitions in a transaction. Ending a
 // transaction never needs room.

@@ -183,3 +183,19 @@ func TestZombieEndTxnIsNoRetryOfAnOlderClient(t *testing.T) {
 		t.Errorf("got %s, want PRODUCER_FENCED", got)
 	}
 }
+
+func TestTotalsFollowATransactionToItsExpiry(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	totals := func() (text string) {
+		r.svc.Censuses(func(c []Census) { text = fmt.Sprint(c[0].IDs, " ids, ", c[0].Open, " open, ") })
+		r.svc.runtime.Do(0, "test", func(s *shard) { text += fmt.Sprint(s.bytes, " bytes") }, func(err error) { t.Error(err) })
+		r.world.RunFor(time.Second)
+		return text
+	}
+	r.failOver()
+	r.expect(totals(), "1 ids, 1 open, 234 bytes")
+	r.commit(Producer{7, 0})
+	r.expect(totals(), "1 ids, 0 open, 201 bytes")
+	r.world.RunFor(2 * time.Hour)
+	r.expect(totals(), "0 ids, 0 open, 0 bytes")
+}

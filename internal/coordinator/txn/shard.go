@@ -18,12 +18,15 @@ type shard struct {
 	rt           *coordinator.Shard
 	transactions map[string]transaction
 	completions  map[string]*completion // one for each transaction that is ending
+	open         map[string]struct{}    // the ids whose transaction is ongoing or ending
+	bytes        int                    // the estimated memory of transactions
 
 	abortTimer, expiryTimer *coordinator.Timer
 }
 
 func (s *Service) newShard(rt *coordinator.Shard) *shard {
 	sh := &shard{svc: s, rt: rt, transactions: make(map[string]transaction), completions: make(map[string]*completion)}
+	sh.open = make(map[string]struct{})
 	sh.abortTimer = rt.NewTimer("abort timed out transactions", sh.abortTimedOut)
 	sh.expiryTimer = rt.NewTimer("expire transactional ids", sh.expireIDs)
 	return sh
@@ -43,11 +46,21 @@ func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
 	if err := k.Decode(fields, 0); err != nil {
 		return err
 	}
+	id := k.TransactionalId
+	if old, ok := s.transactions[id]; ok {
+		s.bytes -= sizeOf(id, old)
+		delete(s.open, id)
+	}
 	if value == nil {
-		delete(s.transactions, k.TransactionalId)
+		delete(s.transactions, id)
 		return nil
 	}
-	s.transactions[k.TransactionalId], err = decodeTransaction(value)
+	t, err := decodeTransaction(value)
+	s.transactions[id] = t
+	s.bytes += sizeOf(id, t)
+	if t.status == ongoing || t.status.ending() {
+		s.open[id] = struct{}{}
+	}
 	return err
 }
 
@@ -56,7 +69,7 @@ func (s *shard) ReplayEndTxn(int64, int16, bool) error { return nil }
 
 // Loaded finishes the transactions that an earlier coordinator decided.
 func (s *shard) Loaded() {
-	for _, id := range s.where(func(t transaction) bool { return t.status.ending() }) {
+	for _, id := range s.whereOpen(func(t transaction) bool { return t.status.ending() }) {
 		s.startCompletion(id)
 	}
 	s.abortTimer.Reset(s.svc.cfg.AbortInterval)
@@ -75,6 +88,18 @@ func (s *shard) where(match func(transaction) bool) []string {
 	var ids []string
 	for id, t := range s.transactions {
 		if match(t) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// whereOpen is like where, but looks only at the open transactions.
+func (s *shard) whereOpen(match func(transaction) bool) []string {
+	var ids []string
+	for id := range s.open {
+		if match(s.transactions[id]) {
 			ids = append(ids, id)
 		}
 	}
@@ -163,7 +188,7 @@ func (s *shard) abortTimedOut() {
 		}
 		return t.fence(in)
 	}
-	for _, id := range s.where(func(t transaction) bool { return t.timedOut(now) }) {
+	for _, id := range s.whereOpen(func(t transaction) bool { return t.timedOut(now) }) {
 		s.run(&operation{id: id, newID: -1, step: abort, done: func(_ transaction, err error) {
 			if err != nil {
 				s.rt.Logger().Warn("Could not abort a transaction that timed out", "transactionalId", id, "error", err)

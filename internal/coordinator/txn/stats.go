@@ -27,5 +27,25 @@ func (s *Service) Summaries(done func([]Summary)) {
 	}, done)
 }
 
+// Census counts the transactional ids of a shard.
+type Census struct {
+	IDs, Open int
+	OldestMs  int64 // the age of the oldest open transaction, or 0
+}
+
+// Censuses describes each active shard. It visits only the open transactions.
+func (s *Service) Censuses(done func([]Census)) {
+	coordinator.Survey(s.runtime, func(sh *shard) []Census {
+		c := Census{IDs: len(sh.transactions), Open: len(sh.open)}
+		nowMs := sh.rt.Now().UnixMilli()
+		for id := range sh.open {
+			if startMs := sh.transactions[id].startMs; startMs > 0 {
+				c.OldestMs = max(c.OldestMs, nowMs-startMs)
+			}
+		}
+		return []Census{c}
+	}, done)
+}
+
 // Stats counts the coordinator's shards.
 func (s *Service) Stats() coordinator.Stats { return s.runtime.Stats() }
