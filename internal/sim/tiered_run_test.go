@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -24,8 +25,9 @@ import (
 // tierRun is a cluster with one tiered partition, and a watch on its remote segments.
 type tierRun struct {
 	*workloadRun
-	objects objects.Layout
-	acked   map[int64]string
+	objects  objects.Layout
+	warnings []string // that any node has logged
+	acked    map[int64]string
 	// mayStartAt is the highest log start offset that DeleteRecords or retention allows.
 	mayStartAt int64
 
@@ -52,7 +54,7 @@ func playTiered(t testing.TB, seed int, settings []string, story func(*tierRun))
 	if seed%2 == 0 {
 		r.objects, url = objects.Aiven{KeyPrefix: "p/"}, "s3://bucket/p"
 	}
-	c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: traced},
+	c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: traced, OnLog: r.onLog},
 		Layout{Controllers: 1, Brokers: 3, Settings: slices.Concat(tierSettings, settings, []string{"ottla.remote.storage.url=" + url})})
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +78,12 @@ func playTiered(t testing.TB, seed int, settings []string, story func(*tierRun))
 		t.Fatalf("seed %d: %v\n%s", seed, r.err, r.describe())
 	}
 	return r
+}
+
+func (r *tierRun) onLog(line slog.Record) {
+	if line.Level >= slog.LevelWarn {
+		r.warnings = append(r.warnings, fmt.Sprint(line.Message, attrsOf(line)))
+	}
 }
 
 // must ends the story at the first failure.

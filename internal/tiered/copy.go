@@ -67,11 +67,17 @@ func (p *partition) copyNext(done func(error)) {
 			return
 		}
 		p.store(u, log, sealed, lineage, func(err error) {
-			if err != nil {
+			switch current, currentEpoch := p.leaderLog(); {
+			case err == nil:
+				p.commit(u, done)
+			case current != log || currentEpoch != epoch: // the log may have been truncated, moved or deleted
+				p.copier.schedule(0)
+				done(errNotLeader)
+			case u.Next <= log.StartOffset(): // retention has overtaken the upload
+				done(errOutdated)
+			default:
 				done(err)
-				return
 			}
-			p.commit(u, done)
 		})
 	})
 }

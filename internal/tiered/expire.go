@@ -86,12 +86,13 @@ func (p *partition) runConfirmed(log *storage.Log, epoch int32, job func(done fu
 // of the whole log, if retention.bytes applies.
 func (p *partition) retainedFrom(log *storage.Log) (start, size int64, err error) {
 	cfg, start := log.Config(), log.StartOffset()
-	spans, uploadedTo := p.view.Load().spans.After(start), start
 	if cfg.Tier == nil || !cfg.Delete || log.Copied() < 0 {
 		return start, 0, nil
 	}
-	for _, s := range spans {
-		size, uploadedTo = size+s.Bytes(), s.To
+	spans, size := p.view.Load().after(start)
+	uploadedTo := start
+	if len(spans) > 0 {
+		uploadedTo = spans[len(spans)-1].To
 	}
 	if cfg.RetentionBytes >= 0 {
 		local, err := log.BytesFrom(uploadedTo)
@@ -134,8 +135,12 @@ type garbage struct {
 func (p *partition) findGarbage(log *storage.Log, leaderEpoch int32, size int64) (all []garbage) {
 	extent := log.Extent()
 	lineage, epochsKnown := lineageOf(extent), len(extent.Epochs) > 0 && extent.Epochs[0].Start <= extent.Start
-	finished := p.catalog().Spans(lineage, true)
-	for _, s := range slices.Backward(p.catalog().Segments) {
+	inv := p.inventoryAt(extent)
+	finished, candidates := inv.whole, inv.unused
+	if p.disabled {
+		candidates = p.catalog().Segments
+	}
+	for _, s := range slices.Backward(candidates) {
 		g, lastEpoch := garbage{Segment: s}, s.Epochs[len(s.Epochs)-1].Epoch
 		switch {
 		case s.State == catalog.DeleteStarted:

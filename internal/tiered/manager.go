@@ -52,6 +52,7 @@ type Manager struct {
 	options               atomic.Pointer[options]
 	copyQuota, fetchQuota quota
 	knownSegments         atomic.Int64 // in memory, as of the last search for deleted topics
+	inventories           atomic.Int64
 	failures, retries     failures
 
 	// mu guards partitions against readers. Only the queue writes it.

@@ -30,6 +30,7 @@ type partition struct {
 
 	// The Manager's queue owns the rest.
 	shard           *metalog.Shard
+	inventory       *inventory // the last one taken
 	copier, expirer task
 	disabled        bool    // remote.log.delete.on.disable applies
 	upload          *upload // in progress, or to be retried
@@ -38,14 +39,6 @@ type partition struct {
 	rebuildFailures int
 	listedGap       gap           // the last gap for which the store had objects
 	nextListing     time.Duration // when listedGap is checked again
-}
-
-// view is the part of the metadata that belongs to the replica's lineage. It is immutable.
-type view struct {
-	spans    catalog.Spans
-	tieredTo int64 // one above the highest offset that was uploaded; 0 if none was
-	deleting int   // segments whose deletion is due
-	gap      gap   // the first one, if there is any
 }
 
 func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partition {
@@ -109,24 +102,9 @@ func (p *partition) reconcile() error {
 		return err
 	}
 	extent := log.Extent()
-	v := &view{spans: known.Spans(lineageOf(extent), false).After(extent.Start)}
-	v.gap = firstGap(v.spans, extent)
-	if lost := lostSegments(p.view.Load().spans.After(extent.Start), known); len(lost) > 0 {
-		v.spans = known.With(lost).Spans(lineageOf(extent), false).After(extent.Start)
-	}
-	whole := known.Spans(lineageOf(extent), true)
-	if len(whole) > 0 {
-		v.tieredTo = whole[len(whole)-1].To
-	} else if known.DeletedTo <= extent.Start {
-		v.tieredTo = known.DeletedTo
-	}
-	for _, s := range known.Segments {
-		if s.Next <= extent.Start || s.State == catalog.DeleteStarted {
-			v.deleting++
-		}
-	}
+	v := p.viewAt(extent)
 	p.view.Store(v)
-	log.SetCopied(whole.Reach(extent.LocalStart), extent)
+	log.SetCopied(v.copiedTo, extent)
 	// An earlier leader may have deleted segments before this replica heard of the new start.
 	return p.advanceStart(min(known.DeletedTo, firstHeld(known, v.spans, extent)), "remote segment deletion")
 }

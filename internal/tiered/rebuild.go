@@ -136,7 +136,7 @@ func (r *rebuild) finish(err error) {
 		r.done(r.prefix, nil)
 		return
 	}
-	p.m.report(Rebuild, p.id, err)
+	p.m.reportAttempt(Rebuild, p.id, p.rebuildFailures, err)
 	p.m.queue.After(p.m.backoff(p.rebuildFailures), "rebuild failed", func() { r.done(storage.Prefix{}, err) })
 	p.rebuildFailures++
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
@@ -104,6 +105,24 @@ func (m *Manager) report(operation Operation, id catalog.PartitionID, err error)
 	}
 }
 
+// quietAttempts is how many attempts in a row may meet a leader change without counting as failures.
+const quietAttempts = 3
+
+// leaderChangeErrors are the responses of a healthy broker while a leadership or a replica moves.
+var leaderChangeErrors = []error{
+	kerr.NotLeaderOrFollower, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch, kerr.OffsetNotAvailable,
+	kerr.LeaderNotAvailable, kerr.ReplicaNotAvailable, kerr.UnknownTopicOrPartition,
+}
+
+// reportAttempt is report for an operation that is retried, and has failed so many times before.
+func (m *Manager) reportAttempt(operation Operation, id catalog.PartitionID, failures int, err error) {
+	if failures < quietAttempts && slices.ContainsFunc(leaderChangeErrors, func(target error) bool { return errors.Is(err, target) }) {
+		m.env.Logger().Debug("Retrying a tiered storage operation after a leader change", "operation", operation, "partition", id, "error", err)
+		return
+	}
+	m.report(operation, id, err)
+}
+
 var operationOf = map[env.ObjectVerb]Operation{
 	env.ObjectPut: Copy, env.ObjectGet: Fetch, env.ObjectDelete: Delete, env.ObjectList: Delete, env.ObjectSign: Sign,
 }
@@ -146,6 +165,7 @@ type Stats struct {
 	Failures, Retries                map[Failure]int64
 	ChunkCacheBytes, IndexCacheBytes int64
 	KnownSegments                    int64 // of all partitions that the broker keeps in memory
+	Inventories                      int64 // passes over all segments of a partition
 	QueuedReads                      int
 	CopyThrottle, FetchThrottle      time.Duration
 }
@@ -159,6 +179,7 @@ func (m *Manager) Stats() Stats {
 	s.ChunkCacheBytes, s.IndexCacheBytes, s.QueuedReads = m.reader.Usage()
 	s.CopyThrottle, s.FetchThrottle = m.copyQuota.charge(m.env.Monotonic(), 0), m.fetchQuota.charge(m.env.Monotonic(), 0)
 	s.Failures, s.Retries, s.KnownSegments = m.failures.snapshot(), m.retries.snapshot(), m.knownSegments.Load()
+	s.Inventories = m.inventories.Load()
 	m.mu.RLock()
 	partitions := slices.Collect(maps.Values(m.partitions))
 	m.mu.RUnlock()
@@ -178,9 +199,7 @@ func (p *partition) addTo(t TopicStats) TopicStats {
 	if leader, _ := p.replica.Leadership(); leader != p.m.node.NodeID || log == nil {
 		return t
 	}
-	for _, span := range v.spans {
-		t.Remote.add(1, span.Size)
-	}
+	t.Remote.add(int64(len(v.spans)), v.storedBytes)
 	if cfg := log.Config().Tier; cfg != nil && !cfg.CopyDisabled {
 		segments, bytes, _ := log.SizeFrom(log.Copied())
 		t.CopyLag.add(int64(segments), bytes)

@@ -60,8 +60,8 @@ func (t *task) finish(err error) {
 		t.failures = 0
 	} else {
 		t.delay = t.m.backoff(t.failures)
+		t.m.reportAttempt(t.operation, t.partition, t.failures, err)
 		t.failures++
-		t.m.report(t.operation, t.partition, err)
 	}
 	t.schedule(t.delay)
 }

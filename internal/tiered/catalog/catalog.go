@@ -62,6 +62,10 @@ type Partition struct {
 	Abandoned []Abandoned
 	// Marked says that the topic was deleted.
 	Marked bool
+	// Version grows with each change of Segments.
+	Version uint64
+	// HighestNext is at or above the Next of every segment.
+	HighestNext int64
 
 	byID map[uuid.UUID]*Segment
 }
@@ -93,6 +97,8 @@ func (p *Partition) position(s *Segment) int {
 
 func (p *Partition) add(s *Segment) {
 	if p.byID[s.ID] == nil {
+		p.Version++
+		p.HighestNext = max(p.HighestNext, s.Next)
 		p.byID[s.ID] = s
 		p.Segments = slices.Insert(p.Segments, p.position(s), s)
 	}
@@ -115,6 +121,7 @@ func (p *Partition) update(id uuid.UUID, state State, custom []byte, atMs int64)
 	if old == nil || state <= old.State || state == DeleteFinished && old.State != DeleteStarted {
 		return
 	}
+	p.Version++
 	i := p.position(old)
 	switch {
 	case state == DeleteFinished:
