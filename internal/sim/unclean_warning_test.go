@@ -44,6 +44,13 @@ func TestEachUncleanElectionIsReportedOnce(t *testing.T) {
 	r.must(r.Shutdown(stale))
 	r.Restart(m)
 	expect(m, 2)
+
+	// One change ends the recovery, completes a reassignment and elects the added replica.
+	mover := &tierRun{workloadRun: r.workloadRun}
+	mover.move(workloadTopic, m.ID)
+	r.Restart(stale)
+	mover.move(workloadTopic, stale.ID)
+	expect(stale, 2)
 }
 
 // A reassignment with nothing to copy completes at once, and the former leader deletes its log.

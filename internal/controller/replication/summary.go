@@ -84,6 +84,9 @@ func electsUncleanly(r *metadata.PartitionChangeRecord, prev *partition) bool {
 	if r.Leader < 0 || len(r.Isr) != 1 {
 		return false // an unclean election names a leader and makes it the only member of the ISR
 	}
+	if r.LeaderRecoveryState == registration.Recovered {
+		return false // the old leader has added the new one to the ISR, which completes a reassignment
+	}
 	return r.LeaderRecoveryState == registration.Recovering ||
 		prev.LeaderRecoveryState == registration.Recovering && !slices.Contains(prev.ISR, r.Leader) && !slices.Contains(prev.ELR, r.Leader)
 }
