@@ -111,7 +111,7 @@ const quietAttempts = 3
 // leaderChangeErrors are the responses of a healthy broker while a leadership or a replica moves.
 var leaderChangeErrors = []error{
 	kerr.NotLeaderOrFollower, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch, kerr.OffsetNotAvailable,
-	kerr.LeaderNotAvailable, kerr.ReplicaNotAvailable, kerr.UnknownTopicOrPartition,
+	kerr.LeaderNotAvailable, kerr.BrokerNotAvailable, kerr.ReplicaNotAvailable, kerr.UnknownTopicOrPartition,
 }
 
 // reportAttempt is report for an operation that is retried, and has failed so many times before.

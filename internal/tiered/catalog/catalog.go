@@ -90,13 +90,23 @@ func compareSegments(a, b *Segment) int {
 	return cmp.Or(cmp.Compare(a.Base, b.Base), a.ID.Compare(b.ID))
 }
 
+// position looks at the end first, where nearly all uploads go.
 func (p *Partition) position(s *Segment) int {
+	switch n := len(p.Segments); {
+	case n == 0 || p.Segments[n-1].Base < s.Base:
+		return n
+	case p.Segments[n-1] == s:
+		return n - 1
+	}
 	i, _ := slices.BinarySearchFunc(p.Segments, s, compareSegments)
 	return i
 }
 
 func (p *Partition) add(s *Segment) {
 	if p.byID[s.ID] == nil {
+		if len(p.Segments) > 0 {
+			s.Topic = p.Segments[0].Topic // so that all share one copy
+		}
 		p.Version++
 		p.HighestNext = max(p.HighestNext, s.Next)
 		p.byID[s.ID] = s
@@ -143,8 +153,10 @@ type Catalog map[PartitionID]*Partition
 
 // Partition returns the entry of a partition, and creates an empty one if needed.
 func (c Catalog) Partition(id PartitionID) *Partition {
-	if c[id] == nil {
-		c[id] = &Partition{byID: map[uuid.UUID]*Segment{}}
+	p := c[id]
+	if p == nil {
+		p = &Partition{byID: map[uuid.UUID]*Segment{}}
+		c[id] = p
 	}
-	return c[id]
+	return p
 }

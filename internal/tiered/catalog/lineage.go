@@ -76,6 +76,7 @@ type Spans []Span
 // those that hold other records too.
 func (p *Partition) Spans(l Lineage, whole bool) (spans Spans) {
 	var reached int64
+	spans = slices.Grow(spans, len(p.Segments))
 	for _, s := range p.Segments {
 		from, to := max(s.Base, reached), l.SharedTo(s)
 		if s.State == CopyFinished && from < to && (!whole || to == s.Next) {

@@ -63,7 +63,7 @@ func (c Catalog) Apply(value []byte) error {
 
 // ApplyIf is Apply, but only checks the record of a partition that keep rejects.
 func (c Catalog) ApplyIf(value []byte, keep func(PartitionID) bool) error {
-	d := wire.NewDecoder(bytes.Clone(value))
+	d := wire.NewDecoder(value)
 	frame, kind, version := d.Uvarint(), d.Uvarint(), d.Uvarint()
 	switch {
 	case d.Failed():
@@ -95,7 +95,7 @@ func (c Catalog) applyStart(d *wire.Decoder, keep func(PartitionID) bool) error 
 	s := &Segment{
 		PartitionID: PartitionID{p.Name, p.Id, p.Partition}, ID: r.RemoteLogSegmentId.Id,
 		Base: r.StartOffset, Next: r.EndOffset + 1, Size: int64(r.SegmentSizeInBytes), MaxTimestamp: r.MaxTimestampMs,
-		TxnIndexEmpty: r.TxnIndexEmpty, Broker: r.BrokerId, StartedMs: r.EventTimestampMs, custom: r.CustomMetadata,
+		TxnIndexEmpty: r.TxnIndexEmpty, Broker: r.BrokerId, StartedMs: r.EventTimestampMs, custom: bytes.Clone(r.CustomMetadata),
 	}
 	for _, e := range r.SegmentLeaderEpochs {
 		s.Epochs = append(s.Epochs, checkpoint.EpochStart{Epoch: e.LeaderEpoch, Start: e.Offset})
@@ -121,7 +121,7 @@ func (c Catalog) applyUpdate(d *wire.Decoder, keep func(PartitionID) bool) error
 		return fmt.Errorf("unknown segment state %d", state)
 	}
 	if id := (PartitionID{p.Name, p.Id, p.Partition}); keep(id) {
-		c.Partition(id).update(r.RemoteLogSegmentId.Id, state, r.CustomMetadata, r.EventTimestampMs)
+		c.Partition(id).update(r.RemoteLogSegmentId.Id, state, bytes.Clone(r.CustomMetadata), r.EventTimestampMs)
 	}
 	return nil
 }
