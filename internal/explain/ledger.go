@@ -14,7 +14,7 @@ import (
 // Ledger is what the metadata log says.
 type Ledger struct {
 	Start   *image.Image // the snapshot it begins with, or the empty image
-	Entries []Entry      // behind that, in order
+	Entries []Entry      // in order; the first ones may be older than the snapshot
 	End     *image.Image // with all of them
 	// Elections are those of controllers.
 	Elections []Election
@@ -45,6 +45,7 @@ type Explanation struct {
 	Reasons []string // for what is not as it should be; none if all is well
 	Ledger  []Entry  // the records that led there, in order
 	Older   bool     // some of them are older than the ledger
+	AllWell bool     // no record would add anything
 	Cures   []string // what would heal it
 	names   map[uuid.UUID]string
 }

@@ -40,6 +40,7 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 	}
 	if len(x.Reasons) == 0 {
 		x.State += " All is well."
+		x.AllWell = true
 		return x
 	}
 	l.causes(x, t.ID, index, p, missing)
@@ -205,6 +206,7 @@ func (l *Ledger) reassignment(x *Explanation, topic string, p *image.Partition) 
 // causes picks the records that led to the state: those since the partition was whole, and those that fenced who is missing.
 func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.Partition, missing []int32) {
 	var found []Entry
+	// For entries below the snapshot, its values stand in for the fields that no entry has set yet.
 	now := stage{}
 	if t := l.Start.Topics.ByID(topic); t != nil && int(index) < len(t.Partitions) {
 		old := t.Partitions[index]
@@ -217,6 +219,7 @@ func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.P
 			if r.TopicId == topic && r.PartitionId == index {
 				now = stage{r.Replicas, r.Isr, r.AddingReplicas, r.RemovingReplicas, r.Leader}
 				found = []Entry{e}
+				x.Older = false
 			}
 		case *metadata.PartitionChangeRecord:
 			if r.TopicId != topic || r.PartitionId != index {

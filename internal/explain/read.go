@@ -54,6 +54,9 @@ func (l *Ledger) ReadLog(batches Batches) error {
 		if b.IsControl() {
 			l.control(b, at)
 		}
+		if b.LastOffset() <= l.Start.Provenance.Offset {
+			l.noteCovered(b)
+		}
 		if b.LastOffset() <= p.Offset {
 			return nil
 		}
@@ -62,9 +65,7 @@ func (l *Ledger) ReadLog(batches Batches) error {
 			return nil
 		}
 		return eachRecord(b, func(offset int64, rec metadata.Record) error {
-			if _, idle := rec.(*metadata.NoOpRecord); l.history && !idle {
-				l.Entries = append(l.Entries, Entry{Offset: offset, Time: at, Record: rec})
-			}
+			l.note(Entry{Offset: offset, Time: at, Record: rec})
 			return d.Replay(rec)
 		})
 	})
@@ -73,6 +74,35 @@ func (l *Ledger) ReadLog(batches Batches) error {
 	}
 	l.End = d.Apply(p)
 	return nil
+}
+
+// ReadCovered adds the history below the snapshot, to a ledger that has read only the log above it.
+func (l *Ledger) ReadCovered(batches Batches) error {
+	earlier := &Ledger{Start: l.Start, End: l.Start, history: true}
+	if err := earlier.ReadLog(earlier.Committed(batches, l.Start.Provenance.Offset+1)); err != nil {
+		return err
+	}
+	l.Entries = slices.Concat(earlier.Entries, l.Entries)
+	l.Elections = slices.Concat(earlier.Elections, l.Elections)
+	return nil
+}
+
+// noteCovered keeps the records of a batch that the snapshot covers. The state does not depend on
+// them, so it skips what it cannot parse.
+func (l *Ledger) noteCovered(b record.Batch) {
+	if !l.history || b.IsControl() {
+		return
+	}
+	_ = eachRecord(b, func(offset int64, rec metadata.Record) error {
+		l.note(Entry{Offset: offset, Time: time.UnixMilli(b.MaxTimestamp()), Record: rec})
+		return nil
+	})
+}
+
+func (l *Ledger) note(e Entry) {
+	if _, idle := e.Record.(*metadata.NoOpRecord); l.history && !idle {
+		l.Entries = append(l.Entries, e)
+	}
 }
 
 // Committed is batches up to a high watermark. If there are more the ledger notes it.

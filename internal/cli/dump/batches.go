@@ -33,7 +33,26 @@ func OpenBatches(name string, limit int64) (*BatchReader, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &BatchReader{f: f, name: name, end: min(info.Size(), limit)}, nil
+	return &BatchReader{f: &bufferedFile{File: f}, name: name, end: min(info.Size(), limit)}, nil
+}
+
+// bufferedFile saves two system calls for each small batch. A metadata log has millions of them.
+type bufferedFile struct {
+	*os.File
+	buf        [16 << 10]byte
+	start, end int64 // the positions that buf holds
+}
+
+func (f *bufferedFile) ReadAt(b []byte, at int64) (int, error) {
+	holds := func() bool { return at >= f.start && at+int64(len(b)) <= f.end }
+	if !holds() && len(b) < len(f.buf) {
+		n, _ := f.File.ReadAt(f.buf[:], at) // if an error concerns b, the read below repeats it
+		f.start, f.end = at, at+int64(n)
+	}
+	if holds() {
+		return copy(b, f.buf[at-f.start:]), nil
+	}
+	return f.File.ReadAt(b, at)
 }
 
 // requireRegular refuses a named pipe, a device or a directory, where opening or reading may never

@@ -112,8 +112,10 @@ func sourceOf(cmd *cobra.Command) (source, error) {
 	return from, err
 }
 
-// ledger reads the metadata log.
-func (from source) ledger(ctx context.Context, s *command.Streams, history bool) (*explain.Ledger, error) {
+// ledger reads the metadata log. If needsOlder is nil, it keeps no history. Otherwise needsOlder says
+// whether the log below the latest snapshot is worth its download.
+func (from source) ledger(ctx context.Context, s *command.Streams, needsOlder func(*explain.Ledger) bool) (*explain.Ledger, error) {
+	history := needsOlder != nil
 	if from.files != "" {
 		return ledgerOfFiles(from.files, history)
 	}
@@ -121,7 +123,11 @@ func (from source) ledger(ctx context.Context, s *command.Streams, history bool)
 	if err := q.Load(ctx, &quorum.Address{Streams: s, Server: from.server, Controller: from.controller, Props: from.props}); err != nil {
 		return nil, err
 	}
-	return ledgerOfCluster(ctx, s, q, from.props, history)
+	l, err := ledgerOfCluster(ctx, s, q, from.props, history)
+	if err == nil && history && needsOlder(l) {
+		addCovered(ctx, s, q, from.props, l)
+	}
+	return l, err
 }
 
 // explainWith prints an explanation from the metadata log, and then the conditions that bear on it.
@@ -132,7 +138,10 @@ func explainWith(
 	if err != nil {
 		return err
 	}
-	l, err := from.ledger(ctx, s, true)
+	l, err := from.ledger(ctx, s, func(l *explain.Ledger) bool {
+		x, _ := what(l)
+		return !x.AllWell
+	})
 	if err != nil {
 		return fmt.Errorf("ottla explain: %w", err)
 	}

@@ -56,6 +56,9 @@ func explainQuorum(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 		if err != nil {
 			return fmt.Errorf("ottla explain: %w", err)
 		}
+		if len(l.Elections) == 0 {
+			addCovered(ctx, s, q, patient, l)
+		}
 		printElections(s, l)
 		return nil
 	}

@@ -2,7 +2,9 @@ package metadatalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -23,12 +26,7 @@ const ledgerFetchBytes = 8 << 20
 // ledgerOfCluster reads the metadata log from the controller that leads, as a new broker does: the newest snapshot, and the log behind it.
 // It is asked as somebody without an id, whom it does not count. What is not committed is left out.
 func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, props map[string]string, history bool) (*explain.Ledger, error) {
-	addresses := q.Endpoints[q.Leader]
-	if len(addresses) == 0 {
-		return nil, fmt.Errorf("the cluster reports no endpoint for controller %d", q.Leader)
-	}
-	_, address, _ := strings.Cut(addresses[0], "://")
-	a, err := admin.New(s, address, props)
+	a, err := connectToLeader(s, q, props)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +62,61 @@ func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, pr
 				return l, nil
 			}
 		}
+	}
+}
+
+func connectToLeader(s *command.Streams, q *quorum.View, props map[string]string) (*admin.Client, error) {
+	addresses := q.Endpoints[q.Leader]
+	if len(addresses) == 0 {
+		return nil, fmt.Errorf("the cluster reports no endpoint for controller %d", q.Leader)
+	}
+	_, address, _ := strings.Cut(addresses[0], "://")
+	return admin.New(s, address, props)
+}
+
+// addCovered adds the log that the active controller retains below the ledger's snapshot. An
+// explanation is useful without it, so a failure is only a warning.
+func addCovered(ctx context.Context, s *command.Streams, q *quorum.View, props map[string]string, l *explain.Ledger) {
+	last := l.Start.Provenance
+	if last.Offset <= 0 {
+		return
+	}
+	a, err := connectToLeader(s, q, props)
+	if err == nil {
+		defer a.Close()
+		f := &ledgerFetch{ask: a.Ask, epoch: q.Epoch}
+		err = l.ReadCovered(f.below(ctx, snapshot.ID{EndOffset: last.Offset + 1, Epoch: last.Epoch}))
+	}
+	if err != nil {
+		fmt.Fprintf(s.Err, "Warning: cannot read the metadata log below its latest snapshot: %v\n", err)
+	}
+}
+
+// below returns the batches from the start of the log to the end of a snapshot. A controller serves
+// any offset above the log start offset to a client that names the snapshot's epoch.
+func (f *ledgerFetch) below(ctx context.Context, id snapshot.ID) explain.Batches {
+	next, fetched := int64(1), batchesOf(nil)
+	return func() (record.Batch, error) {
+		b, err := fetched()
+		for errors.Is(err, io.EOF) && next < id.EndOffset {
+			p, fetchErr := f.fetch(ctx, snapshot.ID{EndOffset: next, Epoch: id.Epoch})
+			if fetchErr != nil {
+				return nil, fetchErr
+			}
+			if len(p.RecordBatches) == 0 && p.LogStartOffset >= next {
+				next = max(p.LogStartOffset, next+1)
+				continue
+			}
+			fetched = batchesOf(p.RecordBatches)
+			b, err = fetched()
+			if errors.Is(err, io.EOF) {
+				return nil, fmt.Errorf("the controller sent no whole batch at offset %d", next)
+			}
+		}
+		if err == nil {
+			next = b.NextOffset()
+		}
+		return b, err
 	}
 }
 

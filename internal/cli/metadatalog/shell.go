@@ -51,7 +51,7 @@ func metadataShell(ctx context.Context, s *command.Streams, cmd *cobra.Command, 
 	if err != nil {
 		return err
 	}
-	l, err := from.ledger(ctx, s, false)
+	l, err := from.ledger(ctx, s, nil)
 	if err != nil {
 		return err
 	}
