@@ -118,6 +118,14 @@ groups:
           summary: "{{ $labels.consumergroup }} has a lag on {{ $labels.topic }} and does not advance."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconsumerstalled
 
+      - alert: OttlaConsumerLagUnreported
+        expr: ottla_live_groups_without_lag_metrics > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports no lag for {{ $value }} groups that are in use."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconsumerlagunreported
+
       - alert: OttlaCertificateExpires
         expr: ottla_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

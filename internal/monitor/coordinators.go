@@ -1,10 +1,12 @@
 package monitor
 
 import (
+	"container/heap"
 	"context"
+	"math"
 	"slices"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -38,20 +40,17 @@ func (c *collector) coordinators(e *exposition) {
 }
 
 func (c *collector) transactions(ctx context.Context, e *exposition) {
-	all, err := inspect.Await(ctx, c.n.Broker().Coordinators().Transactions().Summaries)
+	all, err := inspect.Await(ctx, c.n.Broker().Coordinators().Transactions().Censuses)
 	if err != nil {
 		return
 	}
-	open, oldest, now := 0, int64(0), c.n.Env().Now().UnixMilli()
-	for _, t := range all {
-		if !t.Open() {
-			continue
-		}
-		if open++; t.StartMs > 0 {
-			oldest = max(oldest, now-t.StartMs)
-		}
+	ids, open, oldest := 0, 0, int64(0)
+	for _, shard := range all {
+		ids += shard.IDs
+		open += shard.Open
+		oldest = max(oldest, shard.OldestMs)
 	}
-	e.gauge("ottla_transactional_ids", "Transactional ids that this broker coordinates.", float64(len(all)))
+	e.gauge("ottla_transactional_ids", "Transactional ids that this broker coordinates.", float64(ids))
 	e.gauge("ottla_open_transactions", "Transactions that have begun and are not complete.", float64(open))
 	e.gauge("ottla_oldest_open_transaction_seconds", "Age of the oldest open transaction, or 0.", float64(oldest)/1000)
 }
@@ -73,22 +72,16 @@ func countGroups(e *exposition, groups []group.Summary) {
 // maxGroupLabel bounds a group id in a label, which every partition of the group repeats.
 const maxGroupLabel = 1024
 
-// lag reports consumer lag under the names of kafka_exporter. It takes whole groups in the order of
-// their ids while they fit, so that the same series appear in each scrape.
+// lag reports consumer lag under the names of kafka_exporter.
 func (c *collector) lag(ctx context.Context, e *exposition, groups []group.Summary) {
 	labels := []string{"consumergroup", "topic", "partition"}
 	current := e.family(gauge, "kafka_consumergroup_current_offset", "The committed offset of a group.", labels...)
 	lag := e.family(gauge, "kafka_consumergroup_lag", "Offsets between a group's committed offset and the high watermark.", labels...)
 	caughtUp := e.family(gauge, "ottla_consumergroup_caught_up", "1 if a group's lag holds no record to read, only deleted or aborted ones and transaction markers.", labels...)
 	groups = slices.DeleteFunc(groups, func(g group.Summary) bool { return g.Offsets == 0 })
-	slices.SortFunc(groups, func(a, b group.Summary) int { return strings.Compare(a.ID, b.ID) })
-	var ids []string
-	left := c.n.Config().Int("ottla.metrics.max.group.offsets")
-	for _, g := range groups {
-		if g.Offsets <= left && len(g.ID) <= maxGroupLabel {
-			ids, left = append(ids, g.ID), left-g.Offsets
-		}
-	}
+	limit := c.n.Config().Int("ottla.metrics.max.group.offsets")
+	ids, liveOmitted := selectGroups(groups, limit, c.n.Env().Now())
+	e.gauge("ottla_live_groups_without_lag_metrics", "Groups with members or recent commits that do not fit into the lag metrics.", float64(liveOmitted))
 	positions, err := c.inspector.Positions(ctx, ids)
 	if err != nil {
 		ids = nil
@@ -104,4 +97,64 @@ func (c *collector) lag(ctx context.Context, e *exposition, groups []group.Summa
 	for _, p := range c.inspector.CaughtUp(ctx, positions) {
 		caughtUp(1, p.Group, p.Topic, strconv.Itoa(int(p.Partition)))
 	}
+}
+
+// liveAfterCommit is how long a commit shows that a group without members is in use.
+const liveAfterCommit = 5 * time.Minute
+
+// selectGroups takes whole groups while their offsets fit into limit. It also counts the live groups
+// that it leaves out, unless a limit of 0 has turned the lag metrics off.
+func selectGroups(groups []group.Summary, limit int, now time.Time) (ids []string, liveOmitted int) {
+	if limit == 0 {
+		return nil, 0
+	}
+	liveSinceMs := now.Add(-liveAfterCommit).UnixMilli()
+	isLive := func(g *group.Summary) bool { return g.HasMembers || g.LastCommitMs >= liveSinceMs }
+	queue, smallest := make(lagQueue, len(groups)), math.MaxInt
+	for i := range groups {
+		queue[i] = &groups[i]
+		smallest = min(smallest, groups[i].Offsets)
+		if isLive(&groups[i]) {
+			liveOmitted++
+		}
+	}
+	heap.Init(&queue)
+	for len(queue) > 0 && limit >= smallest {
+		g := heap.Pop(&queue).(*group.Summary)
+		if g.Offsets > limit || len(g.ID) > maxGroupLabel {
+			continue
+		}
+		ids = append(ids, g.ID)
+		limit -= g.Offsets
+		if isLive(g) {
+			liveOmitted--
+		}
+	}
+	return ids, liveOmitted
+}
+
+// lagQueue is a heap, which saves sorting the many groups that do not fit.
+type lagQueue []*group.Summary
+
+// Less puts the groups with members first, by id, so that each scrape has the same series. The others
+// follow from the latest commit on: their consumers may assign partitions themselves, or have just crashed.
+func (q *lagQueue) Less(i, k int) bool {
+	a, b := (*q)[i], (*q)[k]
+	switch {
+	case a.HasMembers != b.HasMembers:
+		return a.HasMembers
+	case !a.HasMembers && a.LastCommitMs != b.LastCommitMs:
+		return a.LastCommitMs > b.LastCommitMs
+	}
+	return a.ID < b.ID
+}
+
+func (q *lagQueue) Len() int      { return len(*q) }
+func (q *lagQueue) Swap(i, k int) { (*q)[i], (*q)[k] = (*q)[k], (*q)[i] }
+func (q *lagQueue) Push(g any)    { *q = append(*q, g.(*group.Summary)) }
+
+func (q *lagQueue) Pop() any {
+	last := (*q)[len(*q)-1]
+	*q = (*q)[:len(*q)-1]
+	return last
 }

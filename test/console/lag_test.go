@@ -63,3 +63,17 @@ func TestLagWithoutARecordToRead(t *testing.T) {
 	monitor.await("/metrics", series("kafka_consumergroup_lag", "marker", 3))
 	monitor.lacks("/metrics", series("ottla_consumergroup_caught_up", "marker", 1))
 }
+
+func TestAbandonedGroupsDoNotDisplaceALiveOne(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1, Controllers: 1}, "ottla.http.listener=127.0.0.1:0",
+		"ottla.metrics.max.group.offsets=2", "group.initial.rebalance.delay.ms=0")
+	monitor := visitor{t: t, url: "http://" + c.Nodes[0].HTTP(), transport: http.DefaultTransport.(*http.Transport), header: http.Header{}}
+	client := shop.Client(t, c.BootstrapServers())
+	shop.CreateTopic(t, client, "orders", 1)
+	for _, group := range []string{"payments", "anonymous.1", "anonymous.2", "anonymous.3"} {
+		shop.Commit(t, client, group, "orders", 0)
+	}
+	shop.Client(t, c.BootstrapServers(), kgo.ConsumerGroup("payments"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	monitor.await("/metrics", `kafka_consumergroup_lag{consumergroup="payments"`, "\nottla_live_groups_without_lag_metrics 2\n")
+}
