@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
-	"github.com/ottla-io/ottla/internal/env/real"
 )
 
 // server is a broker and its controller in one process.
@@ -20,17 +19,13 @@ type server struct {
 }
 
 func newServer(dir string, k *beside.Kind, out *beside.Figures) (*server, error) {
-	addrs, err := real.FreeAddrs(2)
-	if err != nil {
+	c := &beside.Cluster{Dir: dir, Kind: k, Settings: []string{
+		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+	}}
+	if err := c.Add(beside.Combined(1)...); err != nil {
 		return nil, err
 	}
-	n, err := k.NewNode(dir, 1, addrs[0], []string{
-		"process.roles=broker,controller", "controller.quorum.bootstrap.servers=" + addrs[1],
-		"listeners=PLAINTEXT://" + addrs[0] + ",CONTROLLER://" + addrs[1], "controller.listener.names=CONTROLLER",
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "offsets.topic.replication.factor=1",
-		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
-	}, "--standalone")
-	return &server{n, k, out}, err
+	return &server{c.Brokers[0], k, out}, nil
 }
 
 // startAfresh formats the directory, starts the server and returns how long it took to answer Metadata.

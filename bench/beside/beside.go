@@ -92,24 +92,46 @@ type Node struct {
 	ID   int32
 	Addr string // host and port of its listener
 	Data string // folder
+	// HTTP and Console are the addresses of those listeners, or empty.
+	HTTP, Console string
 	// Under is a command that runs the process, if it is to run in some place of its own. It must become the process (exec).
 	Under []string
 	// Log is a file that gets what the process writes; without it that is lost.
 	Log string
+	// Settings take effect with Configure.
+	Settings []string
 
-	kind       *Kind
-	properties string
-	format     []string
-	cmd        *exec.Cmd
+	controllerAddr string
+	around         func(start func() error) error
+	kind           *Kind
+	properties     string
+	format         []string
+	cmd            *exec.Cmd
 }
 
-// NewNode writes server.properties: settings, and the node's id and folder. format are more flags of storage format.
-func (k *Kind) NewNode(dir string, id int32, addr string, settings []string, format ...string) (*Node, error) {
+// NewNode writes server.properties for a node that belongs to no Cluster.
+func (k *Kind) NewNode(dir string, id int32, addr string, settings []string) (*Node, error) {
 	base := filepath.Join(dir, fmt.Sprintf("%s-%d", k.Name, id))
-	n := &Node{ID: id, Addr: addr, Data: base, kind: k, properties: base + ".properties"}
-	n.format = append([]string{"-t", cmp.Or(k.Cluster, ClusterID), "-c", n.properties}, format...)
-	lines := slices.Concat([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, k.settings, settings)
-	return n, os.WriteFile(n.properties, []byte(strings.Join(lines, "\n")+"\n"), 0o644)
+	n := &Node{ID: id, Addr: addr, Data: base, properties: base + ".properties"}
+	n.format = []string{"-t", cmp.Or(k.Cluster, ClusterID), "-c", n.properties}
+	n.Settings = append([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, settings...)
+	return n, n.Configure(k)
+}
+
+// Configure writes server.properties, and has the next start run that kind on the node's directory.
+// The extra settings last until the next call. Of two values for a key, the later one counts.
+func (n *Node) Configure(k *Kind, extra ...string) error {
+	n.kind = k
+	var lines []string
+	for _, line := range slices.Concat(k.settings, n.Settings, extra) {
+		key, _, _ := strings.Cut(line, "=")
+		lines = slices.DeleteFunc(lines, func(earlier string) bool { return strings.HasPrefix(earlier, key+"=") })
+		lines = append(lines, line)
+	}
+	if err := os.MkdirAll(filepath.Dir(n.properties), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(n.properties, []byte(strings.Join(lines, "\n")+"\n"), 0o644)
 }
 
 // Format empties the folder and formats it.
@@ -135,6 +157,9 @@ func (n *Node) Start() error {
 		}
 		defer f.Close() // the process has its own
 		n.cmd.Stdout, n.cmd.Stderr = f, f
+	}
+	if n.around != nil {
+		return n.around(n.cmd.Start)
 	}
 	return n.cmd.Start()
 }

@@ -3,8 +3,6 @@ package beside
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -13,63 +11,34 @@ import (
 
 // Quorum is the controllers 101, 102 and so on, and broker 1, through which topics are made.
 type Quorum struct {
-	Controllers []*Node
-	Broker      *Node
-	Timeout     time.Duration // of each question
+	Cluster
+	Broker  *Node
+	Timeout time.Duration // of each question
 }
 
 // NewQuorum writes the settings of a quorum, on fresh folders. The last address is the broker's, the others are the controllers'.
 // kinds are those of the nodes in the same order.
 func NewQuorum(dir string, kinds []*Kind, addrs []string, settings ...string) (*Quorum, error) {
-	q, last := &Quorum{Timeout: 500 * time.Millisecond}, len(addrs)-1
-	var voters []string
+	q := &Quorum{Cluster: Cluster{Dir: dir, Settings: settings}, Timeout: 500 * time.Millisecond}
+	last := len(addrs) - 1
+	var members []Member
 	for i, addr := range addrs[:last] {
-		voters = append(voters, fmt.Sprintf("%d@%s:AAAAAAAAAAAAAAAAAAAA%02d", 101+i, addr, 10+i))
+		members = append(members, Member{ID: int32(101 + i), Controller: addr, Kind: kinds[i]})
 	}
-	common := append([]string{
-		"controller.listener.names=CONTROLLER", "controller.quorum.bootstrap.servers=" + strings.Join(addrs[:last], ","),
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-	}, settings...)
-	for i, addr := range addrs[:last] {
-		own := append([]string{"process.roles=controller", "listeners=CONTROLLER://" + addr}, common...)
-		n, err := kinds[i].NewNode(dir, int32(101+i), addr, own, "--initial-controllers", strings.Join(voters, ","))
-		if err != nil {
-			return nil, err
-		}
-		q.Controllers = append(q.Controllers, n)
+	if err := q.Add(append(members, Member{ID: 1, Broker: addrs[last], Kind: kinds[last]})...); err != nil {
+		return nil, err
 	}
-	own := append([]string{"process.roles=broker", "listeners=PLAINTEXT://" + addrs[last]}, common...)
-	var err error
-	q.Broker, err = kinds[last].NewNode(dir, 1, addrs[last], own, "--no-initial-controllers")
-	for _, n := range q.Nodes() {
-		if err == nil {
-			err = n.Format()
-		}
-	}
-	return q, err
-}
-
-// Nodes are the controllers and the broker.
-func (q *Quorum) Nodes() []*Node {
-	return append(q.Controllers[:len(q.Controllers):len(q.Controllers)], q.Broker)
+	q.Broker = q.Brokers[0]
+	return q, nil
 }
 
 // Start starts all nodes and waits until a topic can be made.
 func (q *Quorum) Start() error {
-	for _, n := range q.Nodes() {
-		if err := n.Start(); err != nil {
-			return err
-		}
+	if err := q.Cluster.Start(); err != nil {
+		return err
 	}
 	_, err := q.NextTopic("first", 3*time.Minute)
 	return err
-}
-
-// End kills what runs.
-func (q *Quorum) End() {
-	for _, n := range q.Nodes() {
-		n.End(syscall.SIGKILL)
-	}
 }
 
 // Leader asks the controllers who leads in which epoch. Of several that believe they lead the one of the last epoch does; nil: none does.
@@ -78,7 +47,7 @@ func (q *Quorum) Leader() (leader *Node, epoch int32) {
 		if !n.Running() {
 			continue
 		}
-		if d, err := q.describe(n); err == nil && d.LeaderEpoch > epoch {
+		if d, err := n.DescribeQuorum(q.Timeout); err == nil && d.LeaderEpoch > epoch {
 			leader, epoch = n, d.LeaderEpoch
 		}
 	}
@@ -90,7 +59,7 @@ func (q *Quorum) Whole(within time.Duration) (leader *Node, epoch int32, err err
 	begin, committed := time.Now(), int64(-1)
 	for time.Since(begin) < within {
 		if leader, epoch = q.Leader(); leader != nil {
-			if d, err := q.describe(leader); err == nil {
+			if d, err := leader.DescribeQuorum(q.Timeout); err == nil {
 				if committed < 0 {
 					committed = d.HighWatermark
 				}
@@ -107,16 +76,16 @@ func (q *Quorum) Whole(within time.Duration) (leader *Node, epoch int32, err err
 	return nil, 0, fmt.Errorf("for %s not all controllers followed one leader", within)
 }
 
-// describe is what a controller that leads says of the quorum.
-func (q *Quorum) describe(n *Node) (*protocol.DescribeQuorumResponsePartitionData, error) {
-	c, err := Dial(n.Addr)
+// DescribeQuorum is what a controller that leads says of the quorum.
+func (n *Node) DescribeQuorum(within time.Duration) (*protocol.DescribeQuorumResponsePartitionData, error) {
+	c, err := Dial(n.controllerAddr)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	req := protocol.NewDescribeQuorumRequest()
 	req.Topics = []protocol.DescribeQuorumRequestTopicData{{TopicName: "__cluster_metadata", Partitions: []protocol.DescribeQuorumRequestPartitionData{{}}}}
-	resp, err := Ask[*protocol.DescribeQuorumResponse](c, 2, req, q.Timeout)
+	resp, err := Ask[*protocol.DescribeQuorumResponse](c, 2, req, within)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 	if err != nil {
 		return err
 	}
-	defer c.stop()
+	defer c.Shutdown()
 	if err := c.register(3); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 			return err
 		}
 		out.Add("start of all three to the next change", "s", 0.2, s)
-		if err := beside.AwaitQuiet(c.controllers); err != nil {
+		if err := beside.AwaitQuiet(c.Controllers); err != nil {
 			return err
 		}
 	}
@@ -90,7 +90,7 @@ func (c *cluster) growInTurns(partitions int, out *beside.Figures) error {
 		}
 		left -= n
 		out.Add(fmt.Sprintf("partitions created, up to %d of three replicas", partitions), "1/s", 0, float64(1000*n)/took.Seconds())
-		if err := beside.AwaitQuiet(c.controllers); err != nil {
+		if err := beside.AwaitQuiet(c.Controllers); err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ func measureSize(dir string, k *beside.Kind, partitions int, out *beside.Figures
 	if err != nil {
 		return f, err
 	}
-	defer c.stop()
+	defer c.Shutdown()
 	if err := c.register(3); err != nil {
 		return f, err
 	}
@@ -83,7 +83,7 @@ func (c *cluster) fill(partitions int) error {
 			return err
 		}
 	}
-	return beside.AwaitQuiet(c.controllers)
+	return beside.AwaitQuiet(c.Controllers)
 }
 
 // changesDuringFencing creates small topics while a broker is fenced, and returns the slowest one's time.

@@ -217,9 +217,9 @@ func (c *cluster) failover() (float64, error) {
 
 // restart stops all controllers in order and starts them, in seconds to the next change.
 func (c *cluster) restart() (float64, error) {
-	c.stop()
+	c.Shutdown()
 	begin := time.Now()
-	for _, n := range c.controllers {
+	for _, n := range c.Controllers {
 		if err := n.Start(); err != nil {
 			return 0, err
 		}

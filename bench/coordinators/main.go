@@ -5,18 +5,15 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/bench/beside"
-	"github.com/ottla-io/ottla/internal/env/real"
 )
 
 var (
@@ -31,56 +28,29 @@ const (
 )
 
 type cluster struct {
-	nodes []*beside.Node // the first is also the controller
-	admin *kadm.Client
-	out   *beside.Figures
+	beside.Cluster // the first broker is also the controller
+	admin          *kadm.Client
+	out            *beside.Figures
 }
 
 func main() { beside.Main(measure) }
 
 func measure(dir string, k *beside.Kind, out *beside.Figures) error {
-	c := &cluster{out: out}
-	defer func() {
-		for _, n := range c.nodes {
-			n.End(syscall.SIGKILL)
-		}
-	}()
-	err := c.start(dir, k)
+	c := &cluster{out: out, Cluster: beside.Cluster{Dir: dir, Kind: k, Settings: []string{
+		"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "transaction.state.log.replication.factor=2",
+		"group.consumer.assignment.interval.ms=0", "socket.listen.backlog.size=1000",
+	}}}
+	defer c.Stop()
+	err := c.Launch(context.Background(), append(beside.Combined(1), beside.Member{ID: 2, Broker: beside.FreePort})...)
 	if err != nil {
 		return err
 	}
-	if c.admin, err = kadm.NewOptClient(kgo.SeedBrokers(c.nodes[0].Addr)); err != nil {
+	if c.admin, err = kadm.NewOptClient(kgo.SeedBrokers(c.Brokers[0].Addr)); err != nil {
 		return err
 	}
 	defer c.admin.Close()
 	for _, step := range []func(context.Context) error{c.prepare, c.failover, c.commits, c.transactions, c.rebalances} {
 		if err := step(context.Background()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *cluster) start(dir string, k *beside.Kind) error {
-	addrs, err := real.FreeAddrs(3)
-	if err != nil {
-		return err
-	}
-	for i, format := range []string{"--standalone", "--no-initial-controllers"} {
-		roles, listeners := "broker", "PLAINTEXT://"+addrs[i]
-		if i == 0 {
-			roles, listeners = "broker,controller", listeners+",CONTROLLER://"+addrs[2]
-		}
-		n, err := k.NewNode(dir, int32(i+1), addrs[i], []string{
-			"process.roles=" + roles, "listeners=" + listeners, "controller.listener.names=CONTROLLER", "controller.quorum.bootstrap.servers=" + addrs[2],
-			"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "transaction.state.log.replication.factor=2",
-			"group.consumer.assignment.interval.ms=0", "socket.listen.backlog.size=1000",
-		}, format)
-		if err != nil {
-			return err
-		}
-		c.nodes = append(c.nodes, n)
-		if err := errors.Join(n.Format(), n.Start()); err != nil {
 			return err
 		}
 	}
@@ -94,17 +64,13 @@ func (c *cluster) prepare(ctx context.Context) error {
 	if err := retry(func() error { return c.admin.FindGroupCoordinators(ctx, "0").Error() }); err != nil {
 		return err
 	}
-	_, err := c.moveCoordinator(ctx, c.nodes[0])
+	_, err := c.moveCoordinator(ctx, c.Brokers[0])
 	return err
 }
 
 // retry calls try until it succeeds.
 func retry(try func() error) error {
-	for began := time.Now(); ; time.Sleep(2 * time.Millisecond) {
-		if err := try(); err == nil || time.Since(began) > patience {
-			return err
-		}
-	}
+	return beside.Retry(context.Background(), 2*time.Millisecond, try)
 }
 
 // parallel runs n workers and returns the first error.
@@ -121,7 +87,7 @@ func parallel(n int, work func(i int) error) error {
 // connected is parallel with a connection to the first node for each worker.
 func (c *cluster) connected(n int, work func(*beside.Conn) error) error {
 	return parallel(n, func(int) error {
-		conn, err := beside.Dial(c.nodes[0].Addr)
+		conn, err := beside.Dial(c.Brokers[0].Addr)
 		if err != nil {
 			return err
 		}
@@ -153,7 +119,7 @@ func (c *cluster) steady(load func(next func() bool) error, lead time.Duration) 
 	go func() { ended <- load(func() bool { count.Add(1); return !stop.Load() }) }()
 	sample := func(after time.Duration) (operations, micros float64) {
 		time.Sleep(after)
-		for _, n := range c.nodes {
+		for _, n := range c.Brokers {
 			used, failure := n.CPU()
 			micros, err = micros+float64(used.Microseconds()), cmp.Or(err, failure)
 		}

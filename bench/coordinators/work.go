@@ -27,7 +27,7 @@ const (
 func (c *cluster) transactions(ctx context.Context) error {
 	return c.inTurns(func(next func() bool) error {
 		return parallel(producers, func(i int) error {
-			client, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[0].Addr), kgo.TransactionalID(strconv.Itoa(i)), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0))
+			client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[0].Addr), kgo.TransactionalID(strconv.Itoa(i)), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0))
 			if err != nil {
 				return err
 			}
@@ -115,8 +115,8 @@ func (c *cluster) failover(ctx context.Context) error {
 	if err := c.commit(func() bool { return created.Add(1) <= int64(*groups) }); err != nil {
 		return err
 	}
-	err := c.report(fmt.Sprintf("loading %d groups", *groups), 1.0/3, func(i int) (time.Duration, error) { return c.moveCoordinator(ctx, c.nodes[(i+1)%2]) })
-	memory, failure := c.nodes[0].ResidentMB()
+	err := c.report(fmt.Sprintf("loading %d groups", *groups), 1.0/3, func(i int) (time.Duration, error) { return c.moveCoordinator(ctx, c.Brokers[(i+1)%2]) })
+	memory, failure := c.Brokers[0].ResidentMB()
 	c.out.Add("resident memory after loading", "MB", 1.0/3, memory)
 	return cmp.Or(err, failure)
 }

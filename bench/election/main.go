@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
-	"github.com/ottla-io/ottla/internal/env/real"
 )
 
 // rounds is how often each thing is done.
@@ -27,15 +26,11 @@ func main() {
 
 func measure(dir string, k *beside.Kind, r rounds, out *beside.Figures) error {
 	k.Heap = "256m" // there is next to nothing in it
-	addrs, err := real.FreeAddrs(4)
+	q, err := beside.NewQuorum(dir, slices.Repeat([]*beside.Kind{k}, 4), slices.Repeat([]string{beside.FreePort}, 4))
 	if err != nil {
 		return err
 	}
-	q, err := beside.NewQuorum(dir, slices.Repeat([]*beside.Kind{k}, 4), addrs)
-	if err != nil {
-		return err
-	}
-	defer q.End()
+	defer q.Stop()
 	if err := q.Start(); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/ottla-io/ottla/bench/beside"
-	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -25,24 +24,12 @@ type node struct {
 
 // newNode starts a node on an empty folder, with Kafka's defaults but for what is given.
 func newNode(ctx context.Context, dir string, k *beside.Kind, settings ...string) (*node, error) {
-	addrs, err := real.FreeAddrs(2)
-	if err != nil {
+	c := &beside.Cluster{Dir: dir, Kind: k, Settings: settings}
+	if err := c.Launch(ctx, beside.Combined(1)...); err != nil {
+		c.Stop()
 		return nil, err
 	}
-	n, err := k.NewNode(dir, 1, addrs[0], append([]string{
-		"process.roles=broker,controller", "controller.quorum.bootstrap.servers=" + addrs[1], "controller.listener.names=CONTROLLER",
-		"listeners=PLAINTEXT://" + addrs[0] + ",CONTROLLER://" + addrs[1], "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-	}, settings...), "--standalone")
-	if err != nil {
-		return nil, err
-	}
-	if err := n.Format(); err != nil {
-		return nil, err
-	}
-	out := &node{Node: n}
-	if err := n.Start(); err != nil {
-		return nil, err
-	}
+	out := &node{Node: c.Brokers[0]}
 	if err := out.connect(ctx); err != nil {
 		out.end()
 		return nil, err
@@ -69,9 +56,7 @@ func (n *node) connect(ctx context.Context) error {
 		if err != nil {
 			return false, err
 		}
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{}
-		md, err := req.RequestWith(ctx, n.client)
+		md, err := beside.Metadata(ctx, n.client)
 		if err == nil && len(md.Brokers) == 1 {
 			return true, nil
 		}
@@ -100,20 +85,7 @@ func until(ctx context.Context, what string, is func() (bool, error)) error {
 
 // create makes a topic.
 func (n *node) create(ctx context.Context, name string, partitions int, settings map[string]string) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 1
-	for key, value := range settings {
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = key, &value
-		t.Configs = append(t.Configs, c)
-	}
-	req.Topics, req.TimeoutMillis = append(req.Topics, t), 60_000
-	resp, err := req.RequestWith(ctx, n.client)
-	if err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	return beside.Topic{Name: name, Partitions: partitions, Replicas: 1, Settings: settings}.Create(ctx, n.client)
 }
 
 // produce appends one batch to each of the first partitions of a topic, again until all have it.

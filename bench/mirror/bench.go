@@ -48,9 +48,9 @@ type bench struct {
 // node is a cluster of one node.
 type node struct {
 	*beside.Node
-	host  *zones.Host
-	http  string // the address of its metrics and profiles, if it serves them
-	admin *kadm.Client
+	host    *zones.Host
+	cluster *beside.Cluster
+	admin   *kadm.Client
 }
 
 // measure runs the steps. One that fails does not end the run.
@@ -88,37 +88,33 @@ func (b *bench) add(name, unit string, value float64) {
 func (b *bench) start(ctx context.Context, k *beside.Kind, h *zones.Host, settings ...string) (*node, error) {
 	b.started++
 	port := 9000 + 10*b.started
-	n := &node{host: h, http: fmt.Sprint("127.0.0.1:", port+2)}
-	addr, controller := fmt.Sprint(h.IP, ":", port), fmt.Sprint(h.IP, ":", port+1)
-	settings = slices.Concat(settings, []string{
-		"process.roles=broker,controller", "controller.listener.names=CONTROLLER", fmt.Sprintf("controller.quorum.voters=%d@%s", b.started, controller),
-		"listeners=PLAINTEXT://" + addr + ",CONTROLLER://" + controller, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"offsets.topic.replication.factor=1",
-	})
+	m := beside.Member{
+		ID: int32(b.started), Broker: fmt.Sprint(h.IP, ":", port), Controller: fmt.Sprint(h.IP, ":", port+1), Settings: settings,
+		Under: h.Prefix(), Log: filepath.Join(b.logs, fmt.Sprintf("%s-%d.log", k.Name, b.started)),
+	}
 	if (b.profiles != "" || h == b.far) && k.Name == b.ottla.Name {
-		settings = append(settings, "ottla.http.listener="+n.http, "ottla.http.pprof.enable=true")
+		m.HTTP = fmt.Sprint("127.0.0.1:", port+2)
 	}
-	var err error
-	if n.Node, err = k.NewNode(b.dir, int32(b.started), addr, settings); err != nil {
-		return nil, err
+	c := &beside.Cluster{
+		Dir: b.dir, Kind: k, StaticQuorum: true, Settings: []string{"offsets.topic.replication.factor=1"},
+		ClientOptions: []kgo.Opt{
+			kgo.Dialer(h.Dial), kgo.UnknownTopicRetries(-1),
+			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		},
 	}
-	n.Under, n.Log = h.Prefix(), filepath.Join(b.logs, fmt.Sprintf("%s-%d.log", k.Name, n.ID))
-	client, err := n.client(h)
+	var client *kgo.Client
+	err := c.Launch(ctx, m)
+	if err == nil {
+		client, err = c.Client()
+	}
 	if err != nil {
+		c.Stop()
 		return nil, err
 	}
-	n.admin, b.nodes = kadm.NewClient(client), append(b.nodes, n)
+	n := &node{Node: c.Brokers[0], host: h, cluster: c, admin: kadm.NewClient(client)}
 	n.admin.SetTimeoutMillis(120_000)
-	if err := n.Format(); err != nil {
-		return nil, err
-	}
-	if err := n.Start(); err != nil {
-		return nil, err
-	}
-	return n, until(ctx, "the start of "+k.Name, 50*time.Millisecond, func() bool {
-		metadata, err := n.admin.BrokerMetadata(ctx)
-		return err == nil && len(metadata.Brokers) > 0
-	})
+	b.nodes = append(b.nodes, n)
+	return n, nil
 }
 
 // asSource returns a kind whose nodes form another cluster than the destinations.
@@ -162,11 +158,7 @@ func (n *node) stop() {
 
 // client returns a client of the node on a host.
 func (n *node) client(h *zones.Host, o ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(n.Addr), kgo.Dialer(h.Dial), kgo.MetadataMinAge(50 * time.Millisecond), kgo.UnknownTopicRetries(-1),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-	}, o...)...)
+	return n.cluster.Client(append([]kgo.Opt{kgo.Dialer(h.Dial)}, o...)...)
 }
 
 // mirror runs a subcommand of ottla mirror against a node.
@@ -190,16 +182,6 @@ func (b *bench) createMirror(from, to *node, topics string) error {
 	return b.mirror(to, append([]string{"create", "--source", from.Addr, "--topics", topics}, b.mirrorFlags...)...)
 }
 
-// until polls a condition for at most five minutes.
-func until(ctx context.Context, what string, interval time.Duration, holds func() bool) error {
-	for deadline := time.Now().Add(5 * time.Minute); !holds(); time.Sleep(interval) {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return errors.Join(errors.New("gave up waiting for "+what), ctx.Err())
-		}
-	}
-	return nil
-}
-
 // profile saves one of a node's profiles, if -profiles asks for them. It prints its errors.
 func (b *bench) profile(n *node, path, name string) {
 	if b.profiles == "" {
@@ -217,7 +199,7 @@ func (b *bench) profile(n *node, path, name string) {
 // get returns a page of the node's HTTP listener.
 func (n *node) get(path string) ([]byte, error) {
 	client := http.Client{Transport: &http.Transport{DialContext: n.host.Dial, DisableKeepAlives: true}, Timeout: time.Minute}
-	resp, err := client.Get("http://" + n.http + path)
+	resp, err := client.Get("http://" + n.HTTP + path)
 	if err != nil {
 		return nil, err
 	}

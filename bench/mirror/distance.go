@@ -88,7 +88,7 @@ func (b *bench) consumeFar(ctx context.Context, topic string) (float64, error) {
 			more = cl.PollFetches(ctx).Err() == nil
 		}
 	}()
-	err = until(ctx, "the consumer", 10*time.Millisecond, func() bool { return read.Load() >= leadInBytes })
+	err = beside.Until(ctx, "the consumer", 10*time.Millisecond, func() bool { return read.Load() >= leadInBytes })
 	before, start := read.Load(), time.Now()
 	time.Sleep(window)
 	return float64(read.Load()-before) / 1e6 / time.Since(start).Seconds(), err

@@ -54,7 +54,7 @@ func (n *node) records(ctx context.Context, topics ...string) (sum int) {
 }
 
 func (n *node) awaitRecords(ctx context.Context, want int, topics ...string) error {
-	return until(ctx, fmt.Sprint(want, " records in ", topics[0]), 100*time.Millisecond, func() bool { return n.records(ctx, topics...) >= want })
+	return beside.Until(ctx, fmt.Sprint(want, " records in ", topics[0]), 100*time.Millisecond, func() bool { return n.records(ctx, topics...) >= want })
 }
 
 // trim deletes all records of a topic.

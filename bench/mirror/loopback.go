@@ -144,7 +144,7 @@ func (r *race) copy(ctx context.Context, to *node, topic string, interval time.D
 	}
 	var m meter
 	copied, before := 0, r.written-r.megabytes*recordsPerMB
-	err = until(ctx, "the copy of "+topic, interval, func() bool {
+	err = beside.Until(ctx, "the copy of "+topic, interval, func() bool {
 		if now := to.records(ctx, topic) - before; now > copied {
 			m.note(now)
 			memory.Release((now - copied) * recordSize)

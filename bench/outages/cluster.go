@@ -35,19 +35,18 @@ type layout struct {
 // node is a process on a host of its own.
 type node struct {
 	lab.Machine
-	settings []string
-	mount    string // of its own disk, or ""
+	mount string // of its own disk, or ""
 }
 
 // cluster is the nodes of one case. The client runs on lab.Here.
 type cluster struct {
-	name      string
-	kind      *beside.Kind
-	mixed     bool
-	out       *beside.Figures
-	root, dir string // of the whole run, and of this case
+	beside.Cluster
+	name  string
+	mixed bool
+	out   *beside.Figures
+	root  string // the directory of the whole run
 
-	brokers, controllers []*node
+	brokers, controllers []*node // with their hosts
 	client               *kgo.Client
 	admin                *kadm.Client
 	cleanups             []func() error
@@ -59,94 +58,64 @@ const heap = "384m" // of each JVM
 var ctx = context.Background()
 
 func (c *cluster) start(l layout) error {
-	if err := c.createNodes(l); err != nil {
-		return err
+	c.Settings = append([]string{
+		"min.insync.replicas=2", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "log.segment.bytes=1048576",
+	}, l.settings...)
+	brokers := int32(3)
+	if l.spare {
+		brokers++
 	}
-	for _, n := range c.nodes() {
-		if err := errors.Join(n.Format(), n.Start()); err != nil {
+	members := beside.Separate(int32(max(l.controllers, 1)), brokers)
+	if l.combined {
+		members = beside.Combined(brokers)
+	}
+	nodes := make([]node, len(members))
+	for i := range members {
+		if err := c.place(l, &members[i], &nodes[i]); err != nil {
 			return err
 		}
+	}
+	if err := c.Launch(ctx, members...); err != nil {
+		return err
+	}
+	for i, n := range c.Nodes() {
+		nodes[i].Node = n
 	}
 	c.client = c.newClient()
 	c.admin = kadm.NewClient(c.client)
-	return eventually(90*time.Second, func(ctx context.Context) error {
-		m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client) // kadm would return a cached response
-		if err == nil && len(m.Brokers) < len(c.brokers) {
-			err = fmt.Errorf("%d brokers are registered", len(m.Brokers))
-		}
-		return err
-	})
-}
-
-func (c *cluster) createNodes(l layout) error {
-	ids := []int32{1, 2, 3}
-	if l.spare {
-		ids = append(ids, 4)
-	}
-	for i := range max(l.controllers, 1) {
-		if !l.combined {
-			ids = append(ids, int32(101+i))
-		}
-	}
-	hosts := map[int32]*lab.Host{}
-	var voters, bootstrap []string
-	for i, id := range ids {
-		host, err := lab.NewHost()
-		if err != nil {
-			return err
-		}
-		hosts[id] = host
-		if l.combined || id > 100 {
-			voters = append(voters, fmt.Sprintf("%d@%s:9093:AAAAAAAAAAAAAAAAAAA%02dA", id, host.IP, 10+i))
-			bootstrap = append(bootstrap, host.IP+":9093")
-		}
-	}
-	l.settings = append([]string{
-		"controller.listener.names=CONTROLLER", "controller.quorum.bootstrap.servers=" + strings.Join(bootstrap, ","),
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "min.insync.replicas=2",
-		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "log.segment.bytes=1048576",
-	}, l.settings...)
-	for _, id := range ids {
-		if err := c.createNode(l, id, hosts[id], strings.Join(voters, ",")); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
-func (c *cluster) createNode(l layout, id int32, host *lab.Host, voters string) (err error) {
-	n, dir := &node{Machine: lab.Machine{Host: host}}, filepath.Join(c.dir, fmt.Sprint(id))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+// place gives a member a host of its own, and a disk if the layout has one.
+func (c *cluster) place(l layout, m *beside.Member, n *node) (err error) {
+	m.Dir = filepath.Join(c.Dir, fmt.Sprint(m.ID))
+	n.Host, err = lab.NewHost()
+	if err := errors.Join(err, os.MkdirAll(m.Dir, 0o755)); err != nil {
 		return err
 	}
-	var roles, listeners []string
-	addr, format := host.IP+":9093", []string{"--no-initial-controllers"}
-	if id < 100 {
-		addr = host.IP + ":9092"
-		roles, listeners, c.brokers = []string{"broker"}, []string{"PLAINTEXT://" + addr}, append(c.brokers, n)
+	m.Under = n.Run()
+	m.Log = m.Dir + ".log"
+	if *logs != "" {
+		m.Log = filepath.Join(*logs, fmt.Sprintf("%s %s %d.log", c.Kind.Name, c.name, m.ID))
 	}
-	if l.combined || id > 100 {
-		roles, listeners = append(roles, "controller"), append(listeners, "CONTROLLER://"+host.IP+":9093")
-		format, c.controllers = []string{"--initial-controllers", voters}, append(c.controllers, n)
+	if l.mixed && m.ID != 1 {
+		m.Kind = c.kafka()
 	}
-	if id < 100 && l.disk != nil {
-		unmount, err := l.disk(dir)
+	if m.Controller != "" {
+		m.Controller = n.IP + ":9093"
+		c.controllers = append(c.controllers, n)
+	}
+	if m.Broker != "" {
+		m.Broker = n.IP + ":9092"
+		c.brokers = append(c.brokers, n)
+	}
+	if m.Broker != "" && l.disk != nil {
+		unmount, err := l.disk(m.Dir)
 		if err != nil {
 			return err
 		}
-		n.mount, c.cleanups = dir, append(c.cleanups, unmount)
-	}
-	n.settings = append([]string{"process.roles=" + strings.Join(roles, ","), "listeners=" + strings.Join(listeners, ",")}, l.settings...)
-	kind := c.kind
-	if l.mixed && id != 1 {
-		kind = c.kafka()
-	}
-	if n.Node, err = kind.NewNode(dir, id, addr, n.settings, format...); err != nil {
-		return err
-	}
-	n.Under, n.Log = host.Run(), dir+".log"
-	if *logs != "" {
-		n.Log = filepath.Join(*logs, fmt.Sprintf("%s %s %d.log", c.kind.Name, c.name, id))
+		n.mount = m.Dir
+		c.cleanups = append(c.cleanups, unmount)
 	}
 	return nil
 }
@@ -162,11 +131,7 @@ func (c *cluster) nodes() []*node {
 }
 
 func (c *cluster) close() (err error) {
-	for _, n := range c.nodes() {
-		if n.Node != nil {
-			n.End(syscall.SIGKILL)
-		}
-	}
+	c.Stop()
 	for _, cleanup := range c.cleanups {
 		err = errors.Join(err, cleanup())
 	}
@@ -175,12 +140,8 @@ func (c *cluster) close() (err error) {
 
 // newClient returns a client with the Java producer's request timeout and metadata backoff.
 func (c *cluster) newClient(options ...kgo.Opt) *kgo.Client {
-	var seeds []string
-	for _, b := range c.brokers {
-		seeds = append(seeds, b.Addr)
-	}
-	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	client, err := c.Client(append([]kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProduceRequestTimeout(20 * time.Second), kgo.RequestTimeoutOverhead(10 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
@@ -199,30 +160,20 @@ func (c *cluster) createTopic(name string, leaders []int32, settings ...string) 
 
 // createTopicOf is createTopic for up to three replicas.
 func (c *cluster) createTopicOf(name string, replicas int, leaders []int32, settings ...string) error {
-	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
-	for i, first := range leaders {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{
-			Partition: int32(i), Replicas: []int32{first, first%3 + 1, (first+1)%3 + 1}[:replicas],
-		})
+	t := beside.Topic{Name: name, Partitions: len(leaders), Settings: map[string]string{}}
+	for _, first := range leaders {
+		t.On = append(t.On, []int32{first, first%3 + 1, (first+1)%3 + 1}[:replicas])
 	}
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		t.Settings[key] = value
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, c.client)
-	if err == nil && resp.Topics[0].ErrorCode != 0 {
-		err = fmt.Errorf("create topic %s: %w", name, beside.Refused(resp.Topics[0].ErrorCode))
-	}
-	return err
+	return t.Create(ctx, c.client)
 }
 
 // partition returns the state of a topic's first partition.
 func (c *cluster) partition(ctx context.Context, topic string) (p kmsg.MetadataResponseTopicPartition, _ error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	resp, err := req.RequestWith(ctx, c.client)
+	resp, err := beside.Metadata(ctx, c.client, topic)
 	if err != nil {
 		return p, err
 	}
@@ -236,10 +187,8 @@ func (c *cluster) partition(ctx context.Context, topic string) (p kmsg.MetadataR
 
 // awaitInSync waits until a broker that has just started says that a topic's first partition has a full ISR.
 func (c *cluster) awaitInSync(n *node, topic string) error {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	return eventually(2*time.Minute, func(ctx context.Context) error {
-		resp, err := req.RequestWith(ctx, c.client.Broker(int(n.ID)))
+		resp, err := beside.Metadata(ctx, c.client.Broker(int(n.ID)), topic)
 		if err != nil {
 			return err
 		}
@@ -270,14 +219,12 @@ func (c *cluster) electPreferred(topic string) error {
 
 // activeController returns the node that leads the quorum.
 func (c *cluster) activeController() (*node, error) {
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	resp, err := req.RequestWith(ctx, c.client)
+	leader, _, err := beside.QuorumLeader(ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range c.controllers {
-		if len(resp.Topics) == 1 && n.ID == resp.Topics[0].Partitions[0].LeaderID {
+		if n.ID == leader {
 			return n, nil
 		}
 	}
@@ -293,12 +240,9 @@ func (c *cluster) kafka() *beside.Kind {
 // replaceByKafka shuts a broker down and starts Kafka on its directory.
 func (c *cluster) replaceByKafka(n *node) error {
 	n.End(syscall.SIGTERM)
-	successor, err := c.kafka().NewNode(c.dir, n.ID, n.Addr, append(slices.Clone(n.settings), "log.dirs="+n.Data))
-	if err != nil {
+	if err := n.Configure(c.kafka()); err != nil {
 		return err
 	}
-	successor.Under, successor.Log, successor.Data = n.Under, n.Log, n.Data
-	n.Node = successor
 	return n.Start()
 }
 
@@ -310,8 +254,7 @@ func (c *cluster) restartBrokers(topic, setting string, meanwhile func() error) 
 	}
 	err := meanwhile()
 	for _, b := range c.brokers {
-		_, writeErr := c.kind.NewNode(filepath.Dir(b.Data), b.ID, b.Addr, append(slices.Clone(b.settings), setting))
-		err = errors.Join(err, writeErr, b.Start())
+		err = errors.Join(err, b.Configure(c.Kind, setting), b.Start())
 	}
 	for _, b := range c.brokers {
 		err = errors.Join(err, c.awaitInSync(b, topic))

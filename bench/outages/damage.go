@@ -69,7 +69,7 @@ func (c *cluster) verify(sick *node, topic string, countWrong func() int) error 
 		return err
 	}
 	c.report("records lost or wrong", "", float64(countWrong()))
-	if !*reopen || c.kind.Name == "Kafka" || c.mixed {
+	if !*reopen || c.Kind.Name == "Kafka" || c.mixed {
 		return nil
 	}
 	return c.reopenWithKafka(sick, topic, countWrong)

@@ -87,7 +87,7 @@ func fullDisks(c *cluster) error {
 	_ = eventually(faultTime, func(ctx context.Context) error { _, err := c.admin.DeleteTopic(ctx, greedy); return err })
 	time.Sleep(recoveryTime)
 	c.finish(l)
-	if !*reopen || c.kind.Name == "Kafka" {
+	if !*reopen || c.Kind.Name == "Kafka" {
 		return nil
 	}
 	return c.reopenWithKafka(c.brokers[0], topic, func() int { return c.countWrong(topic, l.acked, nil) })

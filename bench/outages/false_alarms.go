@@ -61,7 +61,7 @@ func saturatedNodes(c *cluster) error {
 	var flooded atomic.Int64
 	failures := make([]error, 4)
 	for i := range failures {
-		workers.Go(func() { failures[i] = writeAndSync(running, filepath.Join(c.dir, fmt.Sprint("other-", i))) })
+		workers.Go(func() { failures[i] = writeAndSync(running, filepath.Join(c.Dir, fmt.Sprint("other-", i))) })
 	}
 	for range runtime.NumCPU() {
 		workers.Go(func() {

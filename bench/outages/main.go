@@ -83,8 +83,8 @@ func main() {
 
 func measure(dir string, o outage, kind *beside.Kind, out *beside.Figures) (err error) {
 	kind.Heap = heap
-	c := &cluster{name: o.name, mixed: o.layout.mixed, kind: kind, out: out, root: dir, dir: filepath.Join(dir, "nodes")}
-	defer func() { err = errors.Join(err, c.close(), os.RemoveAll(c.dir)) }()
+	c := &cluster{name: o.name, mixed: o.layout.mixed, out: out, root: dir, Cluster: beside.Cluster{Kind: kind, Dir: filepath.Join(dir, "nodes")}}
+	defer func() { err = errors.Join(err, c.close(), os.RemoveAll(c.Dir)) }()
 	if err := c.start(o.layout); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (c *cluster) inTurns(name, what, unit string, meanwhile func() error, measu
 	for turn := range 2 * rounds {
 		on := turn%4 == 0 || turn%4 == 3 // each goes first in every other round
 		var err error
-		if c.kind.Name != "Kafka" {
+		if c.Kind.Name != "Kafka" {
 			err = c.restartBrokers(topic, fmt.Sprint(name, "=", on), meanwhile)
 		} else if on = true; turn >= rounds {
 			break
@@ -86,7 +86,7 @@ func scrubCost(c *cluster) error {
 		read, cached, hotEvicted = max(read, nowRead), max(cached, nowCached), max(hotEvicted, 1-hot)
 		return p99, errors.Join(err, readErr, cacheErr, hotErr)
 	})
-	if err != nil || c.kind.Name == "Kafka" {
+	if err != nil || c.Kind.Name == "Kafka" {
 		return err
 	}
 	c.report("read by one scrub", "MB", read)
@@ -141,11 +141,11 @@ func (c *cluster) produceLatency() (p99 float64, err error) {
 
 // repairCost zeroes a whole segment of two sizes, and measures the memory of the broker that repairs it.
 func repairCost(c *cluster) error {
-	if c.kind.Name == "Kafka" {
+	if c.Kind.Name == "Kafka" {
 		return nil
 	}
 	sick := c.brokers[0]
-	sick.settings = append(sick.settings, "ottla.log.scrub.bytes.per.second=1000000000")
+	sick.Settings = append(sick.Settings, "ottla.log.scrub.bytes.per.second=1000000000")
 	for i, megabytes := range []int{30, 480} {
 		name := fmt.Sprint(topic, megabytes)
 		err := errors.Join(c.createTopic(name, []int32{1}, fmt.Sprint("segment.bytes=", megabytes*1_000_000)), c.fill(name, megabytes+1))

@@ -25,7 +25,7 @@ func (c *cluster) bareCopy(ctx context.Context, s size, out *beside.Figures) err
 	if err := errors.Join(c.create(ctx, "large", 1, []int32{1}), c.serves(ctx, 1, "large", 1)); err != nil {
 		return err
 	}
-	b, frame, gigabytes := c.brokers[0], beside.LargeProduce("large", 0, -1), float64(s.megabytes)/1000
+	b, frame, gigabytes := c.Brokers[0], beside.LargeProduce("large", 0, -1), float64(s.megabytes)/1000
 	var broker, bare []float64
 	for range 5 {
 		unix.Sync()

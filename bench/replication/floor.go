@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -29,7 +28,7 @@ func (c *cluster) floor(ctx context.Context, s size, out *beside.Figures) error 
 		out.Turn()
 		var least time.Duration
 		var err error
-		if c.name == "Ottla" {
+		if c.Kind.Name == "Ottla" {
 			err = c.withFloor(func(f *floor.Cluster) (err error) {
 				least, err = cpuOf(f.Nodes, func() error { return f.Run(rate, s.seconds) })
 				return err
@@ -58,7 +57,7 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 		out.Turn()
 		name, records := fmt.Sprintf("30 partitions, %d/s: ", rate), float64(rate*(countedSeconds+1))
 		before, beforeErr := c.allocations(ctx)
-		calls, err := beside.CountSystemCalls(c.nodes(), func() error {
+		calls, err := beside.CountSystemCalls(c.Nodes(), func() error {
 			_, err := c.run(ctx, load{"keyed", rate, countedSeconds, 1})
 			return err
 		})
@@ -73,7 +72,7 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 		if out.Add(name+"system calls per record", "", 0, float64(calls)/records); after > 0 {
 			out.Add(name+"allocations per record", "", 0, float64(after-before)/records)
 		}
-		if c.name != "Ottla" {
+		if c.Kind.Name != "Ottla" {
 			continue
 		}
 		err = c.withFloor(func(f *floor.Cluster) (err error) {
@@ -92,7 +91,7 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 func (c *cluster) withFloor(use func(*floor.Cluster) error) error {
 	var f floor.Cluster
 	defer f.Stop()
-	if err := f.Start(filepath.Dir(c.controller.Data)); err != nil {
+	if err := f.Start(c.Dir); err != nil {
 		return fmt.Errorf("start the floor: %w", err)
 	}
 	if err := f.Run(lightRate, 1); err != nil {

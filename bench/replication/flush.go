@@ -104,9 +104,9 @@ func (c *cluster) sustains(ctx context.Context, l load, out *beside.Figures) (bo
 	defer cancel()
 	r, err := c.run(ctx, l)
 	if errors.Is(err, errOverloaded) {
-		fmt.Fprintf(os.Stderr, "    %s, %s, %d/s: %v\n", c.name, l.topic, l.rate, errOverloaded)
+		fmt.Fprintf(os.Stderr, "    %s, %s, %d/s: %v\n", c.Kind.Name, l.topic, l.rate, errOverloaded)
 		return false, nil
 	}
-	fmt.Fprintf(os.Stderr, "    %s, %s, %d/s: p99 %s\n", c.name, l.topic, l.rate, r.p99.Round(time.Millisecond))
+	fmt.Fprintf(os.Stderr, "    %s, %s, %d/s: p99 %s\n", c.Kind.Name, l.topic, l.rate, r.p99.Round(time.Millisecond))
 	return r.p99 < 100*time.Millisecond, err
 }

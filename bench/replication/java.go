@@ -24,11 +24,11 @@ func (c *cluster) java(ctx context.Context, s size, out *beside.Figures) error {
 	if libs == "" {
 		return errors.New("set KAFKA_LIBS or -kafka-libs")
 	}
-	source := filepath.Join(filepath.Dir(c.controller.Data), "KeyedLoad.java")
+	source := filepath.Join(c.Dir, "KeyedLoad.java")
 	if err := errors.Join(c.warmUp(ctx, s), os.WriteFile(source, keyedLoadSource, 0o644)); err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", source, c.brokers[0].Addr, "keyed",
+	cmd := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", source, c.Brokers[0].Addr, "keyed",
 		strconv.Itoa(keyedProducers), strconv.Itoa(keyedRecordSize), strconv.Itoa(lightRate), strconv.Itoa(s.seconds))
 	cmd.Stderr = os.Stderr
 	lines, err := cmd.StdoutPipe()

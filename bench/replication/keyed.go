@@ -94,7 +94,7 @@ func (c *cluster) produceKeyed(ctx context.Context, s schedule) (err error) {
 	defer cancel(nil)
 	producers := make([]*kgo.Client, keyedProducers)
 	for i := range producers {
-		producers[i], err = c.client(kgo.DefaultProduceTopic(s.topic), kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		producers[i], err = c.Client(kgo.DefaultProduceTopic(s.topic), kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (c *cluster) produceKeyed(ctx context.Context, s schedule) (err error) {
 }
 
 func (c *cluster) consumeKeyed(ctx context.Context, s schedule) ([]time.Duration, error) {
-	consumer, err := c.client(kgo.ConsumeTopics(s.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AfterMilli(s.begin.UnixMilli())), kgo.FetchMaxWait(500*time.Millisecond))
+	consumer, err := c.Client(kgo.ConsumeTopics(s.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AfterMilli(s.begin.UnixMilli())), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}

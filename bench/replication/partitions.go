@@ -43,7 +43,7 @@ func (c *cluster) createIdle(ctx context.Context, prefix string, partitions int,
 			return err
 		}
 	}
-	return beside.AwaitQuiet(c.nodes())
+	return beside.AwaitQuiet(c.Nodes())
 }
 
 // wide runs the keyed traffic on 3,000 partitions.
@@ -52,7 +52,7 @@ func (c *cluster) wide(ctx context.Context, s size, out *beside.Figures) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.create(ctx, "wide", 3000), beside.AwaitQuiet(c.nodes())); err != nil {
+	if err := errors.Join(c.create(ctx, "wide", 3000), beside.AwaitQuiet(c.Nodes())); err != nil {
 		return err
 	}
 	if _, err := c.run(ctx, load{"wide", keyedRate, s.warmup, 1}); err != nil {
@@ -71,7 +71,7 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 		return err
 	}
 	const span = 2 * time.Minute // includes the checkpoints and the GC that Go forces
-	b := c.brokers[0]
+	b := c.Brokers[0]
 	before, err1 := b.CPU()
 	time.Sleep(span) // what is measured
 	after, err2 := b.CPU()
@@ -85,8 +85,8 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 // written writes a few records to each of many partitions, and measures the memory of the brokers before and after.
 func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) error {
 	memory := func(name string) error {
-		err := beside.AwaitQuiet(c.nodes())
-		for _, b := range c.brokers {
+		err := beside.AwaitQuiet(c.Nodes())
+		for _, b := range c.Brokers {
 			megabytes, rssErr := b.ResidentMB()
 			out.Add(name+": a broker's RSS", "MB", 0, megabytes)
 			err = errors.Join(err, rssErr)
@@ -96,7 +96,7 @@ func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) erro
 	if err := errors.Join(memory("no traffic"), c.createIdle(ctx, "written", s.idle)); err != nil {
 		return err
 	}
-	producer, err := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer, err := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}

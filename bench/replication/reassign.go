@@ -86,7 +86,7 @@ func (c *cluster) throttle(ctx context.Context, topic string, rate int) error {
 		}
 		req.Resources = append(req.Resources, r)
 	}
-	for _, b := range c.brokers {
+	for _, b := range c.Brokers {
 		add(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.ID)), strconv.Itoa(rate), "leader.replication.throttled.rate", "follower.replication.throttled.rate")
 	}
 	add(kmsg.ConfigResourceTypeTopic, topic, "*", "leader.replication.throttled.replicas", "follower.replication.throttled.replicas")

@@ -18,13 +18,13 @@ const rebalanceRate = 500
 // a producer notices from the tool's start to its exit. The producer's partitions move too.
 func (c *cluster) rebalance(ctx context.Context, s size, out *beside.Figures) error {
 	prepare := c.storeAndAddBroker
-	if len(c.brokers) > 3 { // by an earlier round
+	if len(c.Brokers) > 3 { // by an earlier round
 		prepare = c.emptyFourthBroker
 	}
 	if err := prepare(ctx, s); err != nil {
 		return err
 	}
-	if err := beside.AwaitQuiet(c.nodes()); err != nil {
+	if err := beside.AwaitQuiet(c.Nodes()); err != nil {
 		return err
 	}
 	out.Turn()
@@ -82,26 +82,12 @@ func (c *cluster) emptyFourthBroker(context.Context, size) error {
 // tool runs one of Ottla's tools on the cluster.
 func (c *cluster) tool(name string, args ...string) error {
 	var output bytes.Buffer
-	if cli.Main(append([]string{"ottla", name, "--bootstrap-server", c.brokers[0].Addr}, args...), nil, &output, &output) != 0 {
+	if cli.Main(append([]string{"ottla", name, "--bootstrap-server", c.Brokers[0].Addr}, args...), nil, &output, &output) != 0 {
 		return fmt.Errorf("ottla %s failed:\n%s", name, &output)
 	}
 	return nil
 }
 
 func (c *cluster) addBroker(ctx context.Context) error {
-	b, err := c.newBroker(int32(len(c.brokers) + 1))
-	if err != nil {
-		return err
-	}
-	if err := b.Format(); err != nil {
-		return err
-	}
-	c.brokers = append(c.brokers, b)
-	if err := b.Start(); err != nil {
-		return err
-	}
-	return c.until(ctx, "another broker", func() (bool, error) {
-		md, err := c.metadata(ctx)
-		return err == nil && len(md.Brokers) == len(c.brokers), nil
-	})
+	return c.Launch(ctx, beside.Member{ID: int32(len(c.Brokers) + 1), Broker: beside.FreePort})
 }

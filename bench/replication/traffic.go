@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -34,7 +33,7 @@ func (c *cluster) warmUp(ctx context.Context, s size) error {
 }
 
 func (c *cluster) warmUpSeconds(s size) int {
-	if c.name != "Kafka" { // only a JVM needs long
+	if c.Kind.Name != "Kafka" { // only a JVM needs long
 		return min(s.warmup, 3)
 	}
 	return s.warmup
@@ -83,7 +82,7 @@ func (c *cluster) retention(ctx context.Context, s size, out *beside.Figures) er
 	if _, err := c.reportLoad(ctx, "retention deleting", load{"expiring", keyedRate, s.seconds, 1}, out); err != nil {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(c.brokers[0].Data, "expiring-0", fmt.Sprintf("%020d.log", 0))); err == nil {
+	if _, err := os.Stat(filepath.Join(c.Brokers[0].Data, "expiring-0", fmt.Sprintf("%020d.log", 0))); err == nil {
 		return errors.New("retention deleted nothing")
 	}
 	return nil
@@ -116,7 +115,7 @@ func (c *cluster) backlog(ctx context.Context, s size, out *beside.Figures) erro
 
 // drainCold evicts a topic from the page cache and consumes it. It returns the records read.
 func (c *cluster) drainCold(ctx context.Context, topic string, records int) (read int, err error) {
-	for _, b := range c.brokers {
+	for _, b := range c.Brokers {
 		segments, _ := filepath.Glob(filepath.Join(b.Data, topic+"-*", "*.log")) // the pattern is valid
 		for _, path := range segments {
 			if err := evict(path); err != nil {
@@ -124,7 +123,7 @@ func (c *cluster) drainCold(ctx context.Context, topic string, records int) (rea
 			}
 		}
 	}
-	consumer, err := c.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	consumer, err := c.Client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		return 0, err
 	}
@@ -137,10 +136,5 @@ func (c *cluster) drainCold(ctx context.Context, topic string, records int) (rea
 
 // createWith creates a topic with settings of its own.
 func (c *cluster) createWith(ctx context.Context, name string, partitions int, settings map[string]string) error {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 3
-	for key, value := range settings {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
-	}
-	return c.createTopic(ctx, t)
+	return c.createTopic(ctx, beside.Topic{Name: name, Partitions: partitions, Replicas: 3, Settings: settings})
 }

@@ -54,7 +54,7 @@ func (c *cluster) throughput(ctx context.Context, s size, out *beside.Figures) e
 }
 
 func (c *cluster) produce(ctx context.Context, topic string, megabytes int) error {
-	cl, err := c.client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(50_000), kgo.ProducerLinger(5*time.Millisecond))
+	cl, err := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(50_000), kgo.ProducerLinger(5*time.Millisecond))
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (c *cluster) paced(ctx context.Context, topic string, rate, seconds int) ([
 }
 
 func (c *cluster) pacedUntil(ctx context.Context, topic string, rate int, done func(sent int) bool) ([]time.Duration, error) {
-	cl, err := c.client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
+	cl, err := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if err != nil {
 		return nil, err
@@ -179,15 +179,15 @@ const patience = 250 * time.Millisecond
 // without sends records one after the other, sends a signal to the leader, and measures the longest time between two acknowledgements.
 // Then the leader is brought back.
 func (c *cluster) without(ctx context.Context, how syscall.Signal) (time.Duration, error) {
-	cl, err := c.client(kgo.DefaultProduceTopic("gap"), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(patience), kgo.ProduceRequestTimeout(patience))
+	cl, err := c.Client(kgo.DefaultProduceTopic("gap"), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(patience), kgo.ProduceRequestTimeout(patience))
 	if err != nil {
 		return 0, err
 	}
 	defer cl.Close()
-	victim := c.brokers[0]
+	victim := c.Brokers[0]
 	err = c.until(ctx, "who leads gap-0", func() (bool, error) { // the broker that is asked may not know the topic yet
 		return c.all(ctx, func(p kmsg.MetadataResponseTopicPartition) bool {
-			victim = c.brokers[max(p.Leader, 1)-1]
+			victim = c.Brokers[max(p.Leader, 1)-1]
 			return p.Leader > 0
 		}, "gap"), nil
 	})
@@ -243,7 +243,7 @@ func (c *cluster) restart(ctx context.Context, s size, out *beside.Figures) erro
 	if err := serves(); err != nil { // in the metadata it does before the logs are there
 		return err
 	}
-	b := c.brokers[2]
+	b := c.Brokers[2]
 	b.End(syscall.SIGKILL)
 	begin := time.Now()
 	if err := b.Start(); err != nil {
@@ -271,7 +271,7 @@ func (c *cluster) serves(ctx context.Context, id int32, topic string, partitions
 	return c.until(ctx, "answers to ListOffsets", func() (bool, error) {
 		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
-		cl, err := c.client() // a new one: the old one may wait before it dials again
+		cl, err := c.Client() // a new one: the old one may wait before it dials again
 		if err != nil {
 			return false, err
 		}
@@ -294,7 +294,7 @@ func (c *cluster) serves(ctx context.Context, id int32, topic string, partitions
 
 // replace takes the folder of broker 2 away and measures the time until it has everything again.
 func (c *cluster) replace(ctx context.Context, _ size, out *beside.Figures) error {
-	b := c.brokers[1]
+	b := c.Brokers[1]
 	b.End(syscall.SIGTERM)
 	if err := b.Format(); err != nil {
 		return err
@@ -304,7 +304,7 @@ func (c *cluster) replace(ctx context.Context, _ size, out *beside.Figures) erro
 		return err
 	}
 	if err := c.until(ctx, "broker 2 out of the ISRs, or back", func() (bool, error) {
-		md, err := c.metadata(ctx)
+		md, err := beside.Metadata(ctx, c.admin)
 		return err == nil && len(md.Brokers) == 3, nil
 	}); err != nil {
 		return err
@@ -316,7 +316,7 @@ func (c *cluster) replace(ctx context.Context, _ size, out *beside.Figures) erro
 
 // holds reports whether every broker has the logs of all partitions of a topic. In the metadata it has them before they are there.
 func (c *cluster) holds(ctx context.Context, topic string, partitions int) bool {
-	for _, b := range c.brokers {
+	for _, b := range c.Brokers {
 		resp, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, c.admin.Broker(int(b.ID)))
 		if err != nil {
 			return false
@@ -360,7 +360,7 @@ func (c *cluster) idle(ctx context.Context, s size, out *beside.Figures) error {
 	}
 	out.Add(fmt.Sprintf("processor of the idle cluster, %d partitions more", s.partitions), "%", 1, 100*(after-before).Seconds()/span.Seconds())
 	var memory float64
-	for _, n := range c.brokers {
+	for _, n := range c.Brokers {
 		mb, err := n.ResidentMB()
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ func newWorld(t *testing.T) *world {
 		}
 	}
 	t.Cleanup(func() {
-		w.End()
+		w.Stop()
 		for _, n := range w.Nodes() {
 			if text, _ := os.ReadFile(n.Log); t.Failed() {
 				t.Logf("the end of the log of %d:\n%s", n.ID, text[max(0, len(text)-4000):])
@@ -163,7 +163,7 @@ func TestControllers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.End()
+	w.Stop()
 	if err := sameLogs(w.Controllers); err != nil {
 		t.Error(err)
 	}
