@@ -2,7 +2,6 @@
 package beside
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -107,15 +106,6 @@ type Node struct {
 	properties     string
 	format         []string
 	cmd            *exec.Cmd
-}
-
-// NewNode writes server.properties for a node that belongs to no Cluster.
-func (k *Kind) NewNode(dir string, id int32, addr string, settings []string) (*Node, error) {
-	base := filepath.Join(dir, fmt.Sprintf("%s-%d", k.Name, id))
-	n := &Node{ID: id, Addr: addr, Data: base, properties: base + ".properties"}
-	n.format = []string{"-t", cmp.Or(k.Cluster, ClusterID), "-c", n.properties}
-	n.Settings = append([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, settings...)
-	return n, n.Configure(k)
 }
 
 // Configure writes server.properties, and has the next start run that kind on the node's directory.

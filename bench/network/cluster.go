@@ -8,13 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/bench/zones"
@@ -37,9 +35,9 @@ var allBrokers, firstBroker = []int32{1, 2, 3}, []int32{1}
 // cluster is three nodes that are both broker and controller, on a network of their own. Node N runs
 // on host N, and remote clients run on host 4. With onLoopback, everything runs on host 1.
 type cluster struct {
+	beside.Cluster
 	network   *zones.Network
 	disk      zones.Disk
-	nodes     []*beside.Node
 	admin     *kgo.Client
 	roundTrip time.Duration
 	during    string
@@ -56,34 +54,23 @@ func (c *cluster) start(ctx context.Context, s *system, l layout) (err error) {
 		return err
 	}
 	c.topics = map[string]bool{}
-	var formatting errgroup.Group
+	c.Cluster = beside.Cluster{
+		Dir: filepath.Join(s.dir, string(l)), Kind: s.kind, StaticQuorum: true, ClientOptions: []kgo.Opt{kgo.Dialer(c.leaderHost().Dial)},
+		// Finished measurements must not fill the disk.
+		Settings: []string{"min.insync.replicas=2", "log.segment.delete.delay.ms=100", "log.retention.check.interval.ms=5000"},
+	}
+	var members []beside.Member
 	for _, id := range allBrokers {
-		n, err := c.newNode(s, l, id)
-		if err != nil {
-			return errors.Join(err, formatting.Wait())
+		m := c.member(s, l, id)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(m.Log), 0o755), os.WriteFile(m.Log, nil, 0o644)); err != nil {
+			return err
 		}
-		c.nodes = append(c.nodes, n)
-		formatting.Go(n.Format)
+		members = append(members, m)
 	}
-	err = formatting.Wait()
-	for _, n := range c.nodes {
-		if err == nil && (l == withJournal || s.isKafka()) {
-			err = c.disk.Do(n.Start)
-		} else if err == nil {
-			err = n.Start()
-		}
-	}
-	if err != nil {
+	if err := c.Launch(ctx, members...); err != nil {
 		return err
 	}
 	if c.admin, err = c.client(c.leaderHost()); err != nil {
-		return err
-	}
-	err = until(ctx, "three brokers", func() bool {
-		md, err := c.metadata(ctx)
-		return err == nil && len(md.Brokers) == len(c.nodes)
-	})
-	if err != nil {
 		return err
 	}
 	if s.kind.Name == "Ottla" {
@@ -92,42 +79,36 @@ func (c *cluster) start(ctx context.Context, s *system, l layout) (err error) {
 	return errors.Join(c.create(ctx, replicated, 1, nil, allBrokers), c.create(ctx, unreplicated, 1, nil, firstBroker))
 }
 
-func (c *cluster) newNode(s *system, l layout, id int32) (*beside.Node, error) {
-	host, ip := c.network.Hosts[id-1], func(id int32) string { return c.network.Hosts[id-1].IP }
+func (c *cluster) member(s *system, l layout, id int32) beside.Member {
+	host := c.network.Hosts[id-1]
+	ip := host.IP
 	if l == onLoopback {
-		host, ip = c.leaderHost(), func(id int32) string { return fmt.Sprint("127.0.0.", id) }
+		host, ip = c.leaderHost(), fmt.Sprint("127.0.0.", id)
 	}
-	settings := []string{
-		"process.roles=broker,controller", "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
-		fmt.Sprintf("controller.quorum.voters=1@%s:9093,2@%s:9093,3@%s:9093", ip(1), ip(2), ip(3)),
-		fmt.Sprintf("listeners=PLAINTEXT://%s:9092,CONTROLLER://%[1]s:9093", ip(id)),
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		// Finished measurements must not fill the disk.
-		"log.segment.delete.delay.ms=100", "log.retention.check.interval.ms=5000",
+	m := beside.Member{
+		ID: id, Broker: ip + ":9092", Controller: ip + ":9093", Under: host.Prefix(),
+		Log: filepath.Join(cmp.Or(s.logs, s.dir), fmt.Sprintf("%s-%s-%d.log", s.kind.Name, l, id)),
+	}
+	if l == withJournal || s.isKafka() {
+		m.Around = c.disk.Do
 	}
 	if l == withJournal {
-		settings = append(settings, "ottla.log.journal.enable=true")
+		m.Settings = append(m.Settings, "ottla.log.journal.enable=true")
 	}
 	if s.kind.Name == "Ottla" || s.kind.Name == pinned {
 		for _, line := range s.settings {
-			settings = append(settings, strings.ReplaceAll(line, "HOST", ip(id)))
+			m.Settings = append(m.Settings, strings.ReplaceAll(line, "HOST", ip))
 		}
 	}
-	dir, logs := filepath.Join(s.dir, string(l)), cmp.Or(s.logs, s.dir)
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(logs, 0o755)); err != nil {
-		return nil, err
-	}
-	n, err := s.kind.NewNode(dir, id, ip(id)+":9092", settings)
-	n.Under, n.Log = host.Prefix(), filepath.Join(logs, fmt.Sprintf("%s-%s-%d.log", s.kind.Name, l, id))
-	return n, errors.Join(err, os.WriteFile(n.Log, nil, 0o644))
+	return m
 }
 
 func (c *cluster) stop() {
 	if c.admin != nil {
 		c.admin.Close()
 	}
-	for _, n := range c.nodes {
-		n.End(syscall.SIGKILL)
+	c.Stop()
+	for _, n := range c.Brokers {
 		_ = os.RemoveAll(n.Data) // so that its writeback does not slow the other systems
 	}
 	if c.network != nil {
@@ -166,33 +147,23 @@ func (c *cluster) awaitReplication(ctx context.Context, topic string, partitions
 
 // client returns a client on a host.
 func (c *cluster) client(h *zones.Host, o ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(c.nodes[0].Addr), kgo.Dialer(h.Dial), kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
+	return c.Client(append([]kgo.Opt{
+		kgo.SeedBrokers(c.Brokers[0].Addr), kgo.Dialer(h.Dial), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
 	}, o...)...)
 }
 
-// until polls a condition for at most two minutes.
 func until(ctx context.Context, what string, holds func() bool) error {
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return errors.Join(errors.New("gave up waiting for "+what), ctx.Err())
-		}
-	}
-	return nil
+	return beside.Until(ctx, what, 10*time.Millisecond, holds)
 }
 
 // metadata asks broker 1.
 func (c *cluster) metadata(ctx context.Context, topics ...string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{}
-	for _, t := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t})
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	return req.RequestWith(ctx, c.admin.SeedBrokers()[0])
+	return beside.Metadata(ctx, c.admin.SeedBrokers()[0], topics...)
+}
+
+// Request implements kmsg.Requestor with ask.
+func (c *cluster) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return ask[kmsg.Response](ctx, c, req)
 }
 
 // ask sends a request to broker 1. It uses a new connection, because an old one may have been reset.
@@ -215,19 +186,9 @@ func (c *cluster) create(ctx context.Context, name string, partitions int, setti
 	if c.topics[name] {
 		return nil
 	}
-	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
-	for p := range partitions {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: replicas[p%len(replicas)]})
-	}
-	for key, value := range settings {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
-	}
-	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, c, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: 60_000})
-	if err == nil {
-		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-	}
-	if err != nil {
-		return fmt.Errorf("create topic %s: %w", name, err)
+	t := beside.Topic{Name: name, Partitions: partitions, On: replicas, Settings: settings}
+	if err := t.Create(ctx, c); err != nil {
+		return err
 	}
 	c.topics[name] = true
 	return c.awaitReplication(ctx, name, partitions)
@@ -255,26 +216,11 @@ func (c *cluster) delete(ctx context.Context, topic string) error {
 	}
 	delete(c.topics, topic)
 	return until(ctx, "the deletion of "+topic, func() bool {
-		for _, n := range c.nodes {
+		for _, n := range c.Brokers {
 			if _, err := os.Stat(filepath.Join(n.Data, topic+"-0")); err == nil {
 				return false
 			}
 		}
 		return true
 	})
-}
-
-// quorum returns the leader and the epoch of the metadata quorum.
-func (c *cluster) quorum(ctx context.Context) (leader, epoch int32, err error) {
-	resp, err := ask[*kmsg.DescribeQuorumResponse](ctx, c, &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
-		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}},
-	}})
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return 0, 0, fmt.Errorf("describe the quorum: %w", err)
-	}
-	p := resp.Topics[0].Partitions[0]
-	return p.LeaderID, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)
 }

@@ -136,7 +136,7 @@ func (p pump) run(ctx context.Context, c *cluster) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for range p.connections {
 		group.Go(func() error {
-			conn, err := p.from.Dial(ctx, "tcp", c.nodes[0].Addr)
+			conn, err := p.from.Dial(ctx, "tcp", c.Brokers[0].Addr)
 			if err != nil {
 				return err
 			}

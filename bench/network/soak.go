@@ -120,7 +120,7 @@ type eventCount struct {
 
 // countEvents returns counters that only grow: epochs from the cluster, and lines of Ottla's logs.
 func (c *cluster) countEvents(ctx context.Context) ([]eventCount, error) {
-	_, quorumEpoch, err := c.quorum(ctx)
+	_, quorumEpoch, err := beside.QuorumLeader(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (c *cluster) countEvents(ctx context.Context) ([]eventCount, error) {
 		return true
 	})
 	var logs []byte
-	for _, n := range c.nodes {
+	for _, n := range c.Brokers {
 		text, readErr := os.ReadFile(n.Log)
 		logs, err = slices.Concat(logs, text), errors.Join(err, readErr)
 	}

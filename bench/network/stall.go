@@ -29,7 +29,7 @@ func (s *system) stalledConsumers(ctx context.Context, c *cluster) error {
 	group.SetLimit(32) // below Kafka's listen backlog
 	for i := range conns {
 		group.Go(func() (err error) {
-			if conns[i], err = c.clientHost().Dial(ctx, "tcp", c.nodes[0].Addr); err == nil {
+			if conns[i], err = c.clientHost().Dial(ctx, "tcp", c.Brokers[0].Addr); err == nil {
 				_, err = conns[i].Write(frame)
 			}
 			return err
@@ -52,11 +52,11 @@ func (s *system) stalledConsumers(ctx context.Context, c *cluster) error {
 // stalledFollower compares the leader's peak memory under the same acks=1 load, without and with a frozen
 // follower.
 func (s *system) stalledFollower(ctx context.Context, c *cluster) error {
-	active, _, err := c.quorum(ctx)
+	active, _, err := beside.QuorumLeader(ctx, c)
 	if err != nil {
 		return err
 	}
-	follower := c.nodes[slices.IndexFunc(c.nodes, func(n *beside.Node) bool { return n.ID != 1 && n.ID != active })]
+	follower := c.Brokers[slices.IndexFunc(c.Brokers, func(n *beside.Node) bool { return n.ID != 1 && n.ID != active })]
 	var peaks [2]float64
 	for i := range peaks {
 		err := c.withScratchTopic(ctx, allBrokers, func(topic string) (err error) {
@@ -87,7 +87,7 @@ func (c *cluster) peakMemory(f func() error) (peak float64, err error) {
 		result <- err
 	}()
 	for {
-		resident, residentErr := c.nodes[0].ResidentMB()
+		resident, residentErr := c.Brokers[0].ResidentMB()
 		sockets, socketsErr := c.leaderHost().SocketBytes()
 		peak, err = max(peak, resident+float64(sockets)/(1<<20)), errors.Join(err, residentErr, socketsErr)
 		select {

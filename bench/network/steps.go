@@ -142,9 +142,9 @@ func (s *system) catchUp(ctx context.Context, c *cluster) error {
 		}
 		defer c.startDuring()()
 		var m *meter
-		copied, total := 0, logBytes(c.nodes[0], topic)
+		copied, total := 0, logBytes(c.Brokers[0], topic)
 		err = until(ctx, "the copy", func() bool {
-			grown := logBytes(c.nodes[2], topic) - copied
+			grown := logBytes(c.Brokers[2], topic) - copied
 			if grown <= 0 {
 				return false
 			}
@@ -264,8 +264,8 @@ func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {
 
 // cpuOf returns the CPU time that the nodes use while f runs.
 func (c *cluster) cpuOf(f func() error) (time.Duration, error) {
-	before, beforeErr := beside.TotalCPU(c.nodes)
+	before, beforeErr := beside.TotalCPU(c.Brokers)
 	err := f()
-	after, afterErr := beside.TotalCPU(c.nodes)
+	after, afterErr := beside.TotalCPU(c.Brokers)
 	return after - before, errors.Join(beforeErr, err, afterErr)
 }

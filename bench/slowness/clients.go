@@ -23,14 +23,14 @@ var libraries = []string{"java", "librdkafka", "sarama", "kafka-go", "kafkajs"}
 var programs embed.FS
 
 func (l *load) command(c *cluster) (*exec.Cmd, error) {
-	line, err := program(l.client, filepath.Join(c.dir, l.topic))
+	line, err := program(l.client, filepath.Join(c.Dir, l.topic))
 	if err != nil {
 		return nil, err
 	}
 	rate := float64(c.offeredRate) / float64(c.valueBytes*l.producers)
 	total := int(rate * c.offeredFor.Seconds())
 	line = slices.Concat(c.network.Hosts[0].Prefix(), line, []string{
-		c.nodes[0].Addr, l.topic, fmt.Sprint(l.producers), fmt.Sprint(c.valueBytes), fmt.Sprint(rate), fmt.Sprint(total),
+		c.Brokers[0].Addr, l.topic, fmt.Sprint(l.producers), fmt.Sprint(c.valueBytes), fmt.Sprint(rate), fmt.Sprint(total),
 	})
 	return exec.Command(line[0], line[1:]...), nil
 }

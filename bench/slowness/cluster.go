@@ -3,17 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ottla-io/ottla/bench/beside"
@@ -25,18 +24,17 @@ import (
 // but all share one that stalls: a leader that most followers cannot reach would be demoted.
 type cluster struct {
 	scenario
-	dir                string
-	kind, followerKind *beside.Kind
-	loads              []*load
+	beside.Cluster // its brokers are the leader, the slow followers, and the healthy one
+	followerKind   *beside.Kind
+	loads          []*load
 
 	network *zones.Network
-	relay   *relay         // nil unless the bottleneck is a stall
-	nodes   []*beside.Node // the leader, the slow followers, and the healthy one
+	relay   *relay // nil unless the bottleneck is a stall
 	client  *kgo.Client
 }
 
 func (c *cluster) logFile(name string) string {
-	return filepath.Join(cmp.Or(*logs, c.dir), fmt.Sprintf("%s-%s-%s.log", c.kind.Name, c.name, name))
+	return filepath.Join(cmp.Or(*logs, c.Dir), fmt.Sprintf("%s-%s-%s.log", c.Kind.Name, c.name, name))
 }
 
 // start returns once the nodes and the producers are ready.
@@ -48,7 +46,7 @@ func (c *cluster) start() error {
 		return err
 	}
 	for i, l := range c.loads {
-		l.slowest = c.nodes[min(i+1, len(c.network.Hosts)-1)]
+		l.slowest = c.Brokers[min(i+1, len(c.network.Hosts)-1)]
 		if err := c.prepare(l); err != nil {
 			return err
 		}
@@ -97,66 +95,42 @@ func (c *cluster) startNodes() (err error) {
 	if c.replicas > 2 {
 		hosts = append(hosts, hosts[0])
 	}
+	var members []beside.Member
 	for i, host := range hosts {
-		if err := c.startNode(int32(i+1), host); err != nil {
-			return err
-		}
+		members = append(members, c.member(int32(i+1), host))
 	}
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes[0].Addr), kgo.Dialer(hosts[0].Dial))
-	if err != nil {
+	c.ClientOptions = []kgo.Opt{kgo.Dialer(hosts[0].Dial)}
+	if err := c.Launch(context.Background(), members...); err != nil {
 		return err
 	}
-	return retry(func(ctx context.Context) error {
-		md, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client.SeedBrokers()[0])
-		if err == nil && len(md.Brokers) < len(hosts) {
-			err = fmt.Errorf("only %d of %d brokers have started", len(md.Brokers), len(hosts))
-		}
-		return err
-	})
+	c.client, err = c.Client(kgo.SeedBrokers(c.Brokers[0].Addr))
+	return err
 }
 
 func clientAddr(host *zones.Host, id int32) string { return fmt.Sprint(host.IP, ":", 9100+id) }
 func brokerAddr(host *zones.Host, id int32) string { return fmt.Sprint(host.IP, ":", 9200+id) }
 
-func (c *cluster) settings(id int32, host *zones.Host) []string {
-	controller := c.network.Hosts[0].IP + ":9093"
-	roles := "broker"
-	prefix := "CLIENTS://" + clientAddr(host, id) + ",BROKERS://"
+// member gives replication a listener of its own, so that a relay can stall it.
+func (c *cluster) member(id int32, host *zones.Host) beside.Member {
+	m := beside.Member{ID: id, Broker: clientAddr(host, id), Kind: c.followerKind, Under: host.Prefix(), Log: c.logFile(fmt.Sprint("node", id))}
+	prefix := "CLIENTS://" + m.Broker + ",BROKERS://"
 	listeners := prefix + brokerAddr(host, id)
 	advertised := listeners
 	if id == 1 {
-		roles += ",controller"
-		listeners += ",CONTROLLER://" + controller
+		m.Kind = c.Kind
+		m.Controller = host.IP + ":9093"
+		listeners += ",CONTROLLER://" + m.Controller
 		if c.relay != nil {
 			advertised = prefix + c.relay.Addr().String()
 		}
+	} else if c.bottleneck == slowDisk {
+		m.Around = (&zones.Disk{WriteRate: c.rate}).Do
 	}
-	return []string{
-		"process.roles=" + roles, "listeners=" + listeners, "advertised.listeners=" + advertised,
-		"controller.quorum.voters=1@" + controller, "controller.listener.names=CONTROLLER", "inter.broker.listener.name=BROKERS",
+	m.Settings = []string{
+		"listeners=" + listeners, "advertised.listeners=" + advertised, "inter.broker.listener.name=BROKERS",
 		"listener.security.protocol.map=CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
 	}
-}
-
-func (c *cluster) startNode(id int32, host *zones.Host) error {
-	kind := c.followerKind
-	if id == 1 {
-		kind = c.kind
-	}
-	n, err := kind.NewNode(c.dir, id, clientAddr(host, id), c.settings(id, host))
-	if err == nil {
-		err = n.Format()
-	}
-	if err != nil {
-		return err
-	}
-	n.Under = host.Prefix()
-	n.Log = c.logFile(fmt.Sprint("node", id))
-	c.nodes = append(c.nodes, n)
-	if c.bottleneck == slowDisk && id > 1 {
-		return (&zones.Disk{WriteRate: c.rate}).Do(n.Start)
-	}
-	return n.Start()
+	return m
 }
 
 func (c *cluster) stop() {
@@ -169,18 +143,16 @@ func (c *cluster) stop() {
 	if c.client != nil {
 		c.client.Close()
 	}
-	for _, n := range c.nodes {
-		n.End(syscall.SIGKILL)
-	}
+	c.Stop()
 	if c.network != nil {
 		c.network.Close()
 	}
-	_ = os.RemoveAll(c.dir) // the caller removes what is left
+	_ = os.RemoveAll(c.Dir) // the caller removes what is left
 }
 
 // prepare creates a load's topic, and the quota of its client id.
 func (c *cluster) prepare(l *load) error {
-	replicas := []int32{1, l.slowest.ID, int32(len(c.nodes))}[:c.replicas]
+	replicas := []int32{1, l.slowest.ID, int32(len(c.Brokers))}[:c.replicas]
 	if c.bottleneck == quota {
 		err := retry(func(ctx context.Context) error {
 			results, err := kadm.NewClient(c.client).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
@@ -196,40 +168,29 @@ func (c *cluster) prepare(l *load) error {
 			return err
 		}
 	}
-	req := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{{
-		Topic: l.topic, NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
-		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new(fmt.Sprint(c.minISR))}},
-	}}}
+	t := beside.Topic{Name: l.topic, Partitions: 1, On: [][]int32{replicas}, Settings: map[string]string{"min.insync.replicas": fmt.Sprint(c.minISR)}}
 	return retry(func(ctx context.Context) error {
-		resp, err := req.RequestWith(ctx, c.client.SeedBrokers()[0])
-		if err == nil && resp.Topics[0].ErrorCode != kerr.TopicAlreadyExists.Code {
-			err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+		if err := t.Create(ctx, c.client.SeedBrokers()[0]); !errors.Is(err, kerr.TopicAlreadyExists) {
+			return err
 		}
-		return err
+		return nil
 	})
 }
 
 // isrSize returns 0 if the leader gives no response.
 func (c *cluster) isrSize(topic string) int {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	md, err := req.RequestWith(ctx, c.client.SeedBrokers()[0])
+	md, err := beside.Metadata(context.Background(), c.client.SeedBrokers()[0], topic)
 	if err != nil || len(md.Topics[0].Partitions) == 0 {
 		return 0
 	}
 	return len(md.Topics[0].Partitions[0].ISR)
 }
 
-// retry repeats a step for up to five minutes, which many JVMs need to start on a small machine.
+// retry gives each attempt 30 s.
 func retry(step func(context.Context) error) error {
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	return beside.Retry(context.Background(), 200*time.Millisecond, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		err := step(ctx)
-		if cancel(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
+		defer cancel()
+		return step(ctx)
+	})
 }

@@ -91,7 +91,7 @@ func (l *load) run(c *cluster) error {
 	if err != nil {
 		return fmt.Errorf("%s (run with -logs to see its output): %w", l.topic, err)
 	}
-	return l.checkLog(c.nodes[0])
+	return l.checkLog(c.Brokers[0])
 }
 
 func (l *load) watch(c *cluster) {

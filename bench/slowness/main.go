@@ -46,7 +46,7 @@ func measure(dir string, leader, followers *beside.Kind, out *beside.Figures) er
 	leader.Heap = "512m"
 	var clusters []*cluster
 	for name := range strings.SplitSeq(*bottlenecks, ",") {
-		c := &cluster{dir: filepath.Join(dir, leader.Name+"-"+name), kind: leader, followerKind: followers}
+		c := &cluster{Cluster: beside.Cluster{Dir: filepath.Join(dir, leader.Name+"-"+name), Kind: leader, StaticQuorum: true}, followerKind: followers}
 		if err := c.plan(name); err != nil {
 			return err
 		}
@@ -107,5 +107,5 @@ func (c *cluster) plan(name string) error {
 			c.loads = append(c.loads, &load{client: client, producers: count, topic: fmt.Sprint(client, "-", count)})
 		}
 	}
-	return os.MkdirAll(c.dir, 0o755)
+	return os.MkdirAll(c.Dir, 0o755)
 }
