@@ -200,7 +200,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 		p.reject(e, kerr.NotEnoughReplicas)
 		return
 	}
-	if a.Acks == AcksAll && len(p.followersBehind(p.m.slowLag())) > 0 {
+	if a.Acks == AcksAll && p.hasSlowFollower() {
 		a.hasSlowFollower = true
 	}
 	options := a.Options

@@ -98,6 +98,7 @@ func (p *Partition) updateFollower(id int32, brokerEpoch int64, part *FetchPart,
 		return false, kerr.NotLeaderOrFollower
 	}
 	f := &p.followers[i]
+	p.m.noteLag(f, leaderEnd, now)
 	f.lastCaughtUp = max(f.lastCaughtUp, f.entry.lastCaughtUpWhileIdle())
 	if entry != nil {
 		f.entry = entry

@@ -13,7 +13,6 @@ type laggingSet struct {
 	mu         sync.Mutex
 	partitions []*Partition
 
-	slow        slowFollowers // at the last check
 	nextWarning time.Duration
 }
 

@@ -29,6 +29,8 @@ type Config struct {
 	// ReplicaLagMax is replica.lag.time.max.ms. A follower that has not caught up for this long
 	// leaves the ISR.
 	ReplicaLagMax time.Duration
+	// FetchWait is replica.fetch.wait.max.ms.
+	FetchWait time.Duration
 	// HighWatermarkInterval is replica.high.watermark.checkpoint.interval.ms.
 	HighWatermarkInterval time.Duration
 	// SessionSlots is max.incremental.fetch.session.cache.slots.
@@ -84,6 +86,7 @@ func FromNode(n *config.Node) Config {
 	return Config{
 		NodeID:                n.NodeID,
 		ReplicaLagMax:         ms("replica.lag.time.max.ms"),
+		FetchWait:             ms("replica.fetch.wait.max.ms"),
 		HighWatermarkInterval: ms("replica.high.watermark.checkpoint.interval.ms"),
 		MoveBytes:             n.Int("replica.fetch.max.bytes"),
 		MoveBackoff:           ms("replica.fetch.backoff.ms"),

@@ -115,6 +115,7 @@ type follower struct {
 	// entry is this partition's entry in the follower's fetch session, or nil.
 	entry    *sessionPartition
 	refusals refusals
+	slow     slowPeriod
 	// sentOffset is the last fetch offset below the high watermark for which the follower got records,
 	// and timesSent counts those responses; see checkResend.
 	sentOffset, timesSent int64

@@ -65,13 +65,20 @@ func TestTheLeaderNamesASlowFollower(t *testing.T) {
 			return true
 		})
 	}
-	r := slownessPlan{
-		seed: 1, topics: 1, producers: 1, replicas: []int32{1, 2, 3}, streaming: true, onLog: onLog,
-		producer: producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 4},
-	}.start(t)
-	r.shapeLinks(130_000, 0)
-	r.startProducers()
-	if r.RunFor(80 * time.Second); !slices.Equal(named, []int64{2}) {
-		t.Errorf("seed 1: the warnings name the followers %v", named)
+	// Behind small batches, the follower catches up whenever the connection drains.
+	for _, batchBytes := range []int{1_000_000, 10_000} {
+		named = nil
+		r := slownessPlan{
+			seed: 1, topics: 1, producers: 1, replicas: []int32{1, 2, 3}, streaming: true, onLog: onLog,
+			producer: producerPlan{clientLibrary: librdkafka, batchBytes: batchBytes, unacked: 4_000_000 / batchBytes},
+		}.start(t)
+		r.shapeLinks(130_000, 0)
+		r.startProducers()
+		for _, pause := range []time.Duration{35 * time.Second, 40 * time.Second} {
+			r.RunFor(pause)
+			if !slices.Equal(named, []int64{2}) {
+				t.Errorf("with batches of %d bytes, the warnings until %s name the followers %v", batchBytes, r.Now(), named)
+			}
+		}
 	}
 }
