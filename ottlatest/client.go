@@ -127,6 +127,9 @@ func (k *client) partitionsAt(n *Node, topic string) ([]partition, error) {
 	if err != nil {
 		return nil, err
 	}
+	if resp.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code {
+		return nil, fmt.Errorf("node %d knows no topic %q; check the name, or create the topic: %w", n.ID(), topic, kerr.UnknownTopicOrPartition)
+	}
 	if err := kerr.FromCode(resp.Topics[0].ErrorCode); err != nil {
 		return nil, fmt.Errorf("node %d, topic %s: %w", n.ID(), topic, err)
 	}

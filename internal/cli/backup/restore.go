@@ -242,7 +242,7 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 		s.printf("Warning: %s.", warning)
 	}
 	if len(p.Others) > 0 {
-		s.printf("Warning: this restore leaves out the following topics, which the backup has at other times:")
+		s.printf("Warning: at other times, the backup has the following topics, which this restore leaves out. Different topics can have had the same name:")
 	}
 	for _, line := range p.Others {
 		s.printf("  %s", line)
