@@ -82,6 +82,11 @@ func openManagerTo(t testing.TB, log io.Writer, dir string, change func(*logdir.
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		if !m.Stopped() { // its periodic tasks would outlive the test's directory and output
+			m.Abandon()
+		}
+	})
 	loaded := make(chan error)
 	m.Load(func(err error) { loaded <- err })
 	if err := <-loaded; err != nil {
