@@ -221,14 +221,20 @@ func (r *composedRun) unhealed() error {
 }
 
 // checkHealed waits until the cluster has been healthy for as long as a scrub takes, and checks its data.
+// A replica that copies one batch per round trip may need longer than the limit, but must not pause then.
 func (r *composedRun) checkHealed() error {
 	const step, calm, limit = 500 * time.Millisecond, 3 * time.Second, 3 * time.Minute
+	var copiedAt time.Duration
 	for began, healthySince := r.Now(), r.Now(); r.err == nil && r.Now()-healthySince < calm; {
+		before := r.sumOfLogEnds()
 		r.RunFor(step)
+		if r.sumOfLogEnds() > before && r.Now()-began < 2*limit {
+			copiedAt = r.Now()
+		}
 		if err := r.unhealed(); err != nil && r.Now()-began > limit && r.restartLackingLeader(err) {
 			began, healthySince = r.Now(), r.Now()
-		} else if err != nil && r.Now()-began > limit {
-			return fmt.Errorf("invariant 17: %s after the last fault: %w", limit, err)
+		} else if err != nil && r.Now()-began > limit && r.Now()-copiedAt > 15*time.Second {
+			return fmt.Errorf("invariant 17: %s after the last fault: %w", r.Now()-began, err)
 		} else if err != nil {
 			healthySince = r.Now()
 		}

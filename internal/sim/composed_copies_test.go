@@ -66,6 +66,13 @@ func (r *composedRun) eachLog(l *partitionLedger, visit func(replica.Log)) {
 	}
 }
 
+func (r *composedRun) sumOfLogEnds() (sum int64) {
+	for _, l := range r.ledgers {
+		r.eachLog(l, func(log replica.Log) { sum += log.EndOffset() })
+	}
+	return sum
+}
+
 // checkStartOver allows a copy to start over only if one replica has removed a tombstone that another had
 // not compacted when the copy began. The copy may then have its value.
 func (r *composedRun) checkStartOver(line slog.Record) {
