@@ -12,9 +12,11 @@ func (l *Log) Close() error {
 		return errors.Join(err, l.CloseFiles())
 	}
 	l.saveAbortedCounts()
+	l.flushMu.Lock() // retention may be renaming files
 	l.mu.Lock()
 	err := l.prepareCleanClose()
 	l.mu.Unlock()
+	l.flushMu.Unlock()
 	return errors.Join(err, l.CloseFiles())
 }
 

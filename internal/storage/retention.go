@@ -51,23 +51,19 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	if l.cfg.Load().uploads() {
 		return l.deleteCopiedSegments(nowMs)
 	}
-	for {
+	for isFirst := true; ; isFirst = false {
 		deleted, err := l.deleteSomeOldSegments(nowMs)
-		if err != nil || deleted == 0 {
+		if err != nil || deleted == 0 && isFirst {
 			return err
 		}
-		if err := l.FlushEpochs(); err != nil || deleted < segmentsPerDeletion {
-			return err
-		}
-		// The flush removes these segments' producer snapshots, which would otherwise all be left to
-		// one later flush.
-		if err := l.flushTo(l.view().segments[0].Base); err != nil {
-			return err
+		if deleted < segmentsPerDeletion {
+			return l.FlushEpochs()
 		}
 	}
 }
 
-// segmentsPerDeletion bounds the segments that retention examines and renames while appends wait.
+// segmentsPerDeletion bounds the segments that retention examines while appends wait, and renames
+// while flushes wait.
 const segmentsPerDeletion = 16
 
 // deleteSomeOldSegments deletes up to segmentsPerDeletion segments, and returns their number.
@@ -113,7 +109,8 @@ func (l *Log) deleteFirstAndAdvanceStart(v view, n int) error {
 	return l.removeFirst(v, n)
 }
 
-// removeFirst deletes the first n segments, and leaves the log start offset as it is.
+// removeFirst deletes the first n segments, and leaves the log start offset as it is. flushMu and mu
+// are held. It releases mu during the renames.
 func (l *Log) removeFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
 	base := rest[0].Base
@@ -126,18 +123,40 @@ func (l *Log) removeFirst(v view, n int) error {
 			return err
 		}
 	}
-	return l.removeSegments(v.segments[:n])
+	l.forgetUnsynced(v.segments[:n])
+	return l.changeDirBesideAppends(func() error { return l.deleteFiles(v.segments[:n]) })
+}
+
+// changeDirBesideAppends releases mu while it renames or removes files that the log no longer lists.
+// flushMu stays held, so the log is not closed, moved or truncated meanwhile.
+func (l *Log) changeDirBesideAppends(change func() error) error {
+	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		l.dirChanges++ // only now, because an append may have synced the directory in between
+	}()
+	return change()
 }
 
 // removeOldSnapshots removes the producer snapshots below the first segment. It does nothing until
 // the deletion of their segments is durable: if a crash brought a segment back without its
-// snapshot, the state of earlier producers would be lost. mu is held.
+// snapshot, the state of earlier producers would be lost. flushMu and mu are held. It releases mu
+// during the removals.
 func (l *Log) removeOldSnapshots() error {
-	if l.dirChanges != l.dirChangesSynced {
+	n, _ := slices.BinarySearch(l.snapshots, l.published.segments[0].Base)
+	if n == 0 || l.dirChanges != l.dirChangesSynced {
 		return nil
 	}
-	first := l.published.segments[0].Base
-	return l.removeSnapshots(func(o int64) bool { return o < first })
+	old := l.snapshots[:n]
+	l.snapshots = l.snapshots[n:]
+	return l.changeDirBesideAppends(func() error {
+		for _, offset := range old {
+			if err := l.unlinkSnapshot(offset); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // countDeletable returns how many segments at the start of the log can be deleted in one step, and

@@ -17,32 +17,28 @@ import (
 // lockWatch counts the files that are renamed or removed while appends to a log have to wait.
 type lockWatch struct {
 	env.FS
-	log          *storage.Log
-	run, longest int
+	log             *storage.Log
+	total, blocking int
 }
 
-func (w *lockWatch) count(changes int) {
-	if w.log == nil || !w.log.BlocksAppends() {
-		w.run = 0
+func (w *lockWatch) count() {
+	if w.log == nil {
 		return
 	}
-	w.run += changes
-	w.longest = max(w.longest, w.run)
+	w.total++
+	if w.log.BlocksAppends() {
+		w.blocking++
+	}
 }
 
 func (w *lockWatch) Rename(from, to string) error {
-	w.count(1)
+	w.count()
 	return w.FS.Rename(from, to)
 }
 
 func (w *lockWatch) Remove(name string) error {
-	w.count(1)
+	w.count()
 	return w.FS.Remove(name)
-}
-
-func (w *lockWatch) SyncDir(dir string) error {
-	w.count(0)
-	return w.FS.SyncDir(dir)
 }
 
 type lockWatchEnv struct {
@@ -88,7 +84,7 @@ func TestRetentionOfManySegmentsLetsAppendsThrough(t *testing.T) {
 	if l.StartOffset() != l.EndOffset() || left[layout.LogSuffix] != 1 || left[layout.SnapshotSuffix] > 1 {
 		t.Errorf("the log starts at %d of %d, and has the files %v", l.StartOffset(), l.EndOffset(), left)
 	}
-	if watch.longest == 0 || watch.longest > 100 {
-		t.Errorf("an append could wait for %d renames and removals", watch.longest)
+	if watch.total < 4*segments || watch.blocking > 0 {
+		t.Errorf("an append could wait for %d of %d renames and removals", watch.blocking, watch.total)
 	}
 }

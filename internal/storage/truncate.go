@@ -222,19 +222,28 @@ func (l *Log) restartAt(offset int64, reason string) error {
 	return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.epochs.Flush(), l.syncDir())
 }
 
-// removeSegments renames the segments' files to *.deleted now, and removes them after
-// file.delete.delay.ms, or when the disk is full. mu and flushMu are held.
+// removeSegments deletes segments that the published view no longer has. mu and flushMu are held.
 func (l *Log) removeSegments(segments []*segment.Segment) error {
 	if len(segments) == 0 {
 		return nil
 	}
 	l.dirChanges++
+	l.forgetUnsynced(segments)
+	return l.deleteFiles(segments)
+}
+
+func (l *Log) forgetUnsynced(segments []*segment.Segment) {
+	l.unsynced = slices.DeleteFunc(l.unsynced, func(s *segment.Segment) bool { return slices.Contains(segments, s) })
+}
+
+// deleteFiles renames the segments' files to *.deleted now, and removes them after
+// file.delete.delay.ms, or when the disk is full. flushMu is held.
+func (l *Log) deleteFiles(segments []*segment.Segment) error {
 	for _, s := range segments {
 		l.logger.Debug("Deleting segment", "partition", l.tp, "baseOffset", s.Base, "bytes", s.Size.Load())
 		if err := errors.Join(s.Close(), s.MarkDeleted()); err != nil {
 			return err
 		}
-		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment.Segment) bool { return u == s })
 	}
 	segments = slices.Clone(segments)
 	l.space.RemoveAfter(l.env, l.cfg.Load().DeleteDelay, func() {
