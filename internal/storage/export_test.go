@@ -2,6 +2,7 @@ package storage
 
 import (
 	"io/fs"
+	"sync"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -29,10 +30,15 @@ func (l *Log) HasCleanedFile() bool {
 }
 
 // BlocksAppends reports whether the append lock is held.
-func (l *Log) BlocksAppends() bool {
-	isFree := l.mu.TryLock()
+func (l *Log) BlocksAppends() bool { return isHeld(&l.mu) }
+
+// BlocksUnlinks reports whether another removal of *.deleted files would have to wait.
+func (l *Log) BlocksUnlinks() bool { return isHeld(&l.unlinkMu) }
+
+func isHeld(mu *sync.Mutex) bool {
+	isFree := mu.TryLock()
 	if isFree {
-		l.mu.Unlock()
+		mu.Unlock()
 	}
 	return !isFree
 }

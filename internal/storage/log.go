@@ -106,6 +106,9 @@ type Log struct {
 	// flushMu is held throughout a flush. Code that removes or truncates segments takes it before
 	// mu, so that a file is not removed while it is being synced.
 	flushMu sync.Mutex
+	// unlinkMu is held while *.deleted files are removed. Each step of retention has its own timer
+	// for that, and on a slow disk each would otherwise block a thread.
+	unlinkMu sync.Mutex
 	// cleanMu is held for each step of the cleaner. Truncating and closing take it before flushMu,
 	// so that the segments do not change during a step.
 	cleanMu     sync.Mutex

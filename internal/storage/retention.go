@@ -110,11 +110,12 @@ func (l *Log) deleteFirstAndAdvanceStart(v view, n int) error {
 }
 
 // removeFirst deletes the first n segments, and leaves the log start offset as it is. flushMu and mu
-// are held. It releases mu during the renames.
+// are held. It releases mu while it renames the segments that are flushed.
 func (l *Log) removeFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
 	base := rest[0].Base
 	l.publishRemoval(view{segments: rest, size: v.size, end: v.end})
+	flushed := n
 	// The producer snapshot at base is about to become the only source of the deleted segments'
 	// producer state. If the segment before it is not flushed yet, the snapshot's directory entry
 	// may not be durable, so sync the directory first.
@@ -122,9 +123,16 @@ func (l *Log) removeFirst(v view, n int) error {
 		if err := l.syncDir(); err != nil {
 			return err
 		}
+		flushed = max(v.find(l.unsynced[0].Base), 0)
 	}
-	l.forgetUnsynced(v.segments[:n])
-	return l.changeDirBesideAppends(func() error { return l.deleteFiles(v.segments[:n]) })
+	if flushed > 0 {
+		if err := l.changeDirBesideAppends(func() error { return l.deleteFiles(v.segments[:flushed]) }); err != nil {
+			return err
+		}
+	}
+	// An append's fsync must cover either an unflushed segment or its rename, so these need mu. If a
+	// crash brought one back torn, recovery would drop all later segments.
+	return l.removeSegments(v.segments[flushed:n])
 }
 
 // changeDirBesideAppends releases mu while it renames or removes files that the log no longer lists.

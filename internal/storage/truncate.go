@@ -228,12 +228,8 @@ func (l *Log) removeSegments(segments []*segment.Segment) error {
 		return nil
 	}
 	l.dirChanges++
-	l.forgetUnsynced(segments)
-	return l.deleteFiles(segments)
-}
-
-func (l *Log) forgetUnsynced(segments []*segment.Segment) {
 	l.unsynced = slices.DeleteFunc(l.unsynced, func(s *segment.Segment) bool { return slices.Contains(segments, s) })
+	return l.deleteFiles(segments)
 }
 
 // deleteFiles renames the segments' files to *.deleted now, and removes them after
@@ -247,6 +243,8 @@ func (l *Log) deleteFiles(segments []*segment.Segment) error {
 	}
 	segments = slices.Clone(segments)
 	l.space.RemoveAfter(l.env, l.cfg.Load().DeleteDelay, func() {
+		l.unlinkMu.Lock()
+		defer l.unlinkMu.Unlock()
 		for _, s := range segments {
 			if err := s.RemoveMarked(); err != nil {
 				l.logger.Warn("Cannot remove the files of a deleted segment; the next start will retry",
