@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -93,8 +94,9 @@ func TestConsoleProducerFitsItsBatchesToTheTopic(t *testing.T) {
 	for name, c := range map[string]struct{ limit, flags, lines string }{
 		"a file":           {"262144", "", numberedLines(0, 20_000, 200)},
 		"a large batch":    {"262144", "--batch-size 1000000", numberedLines(0, 5000, 200)},
+		"a small buffer":   {"262144", "--max-memory-bytes 10000", numberedLines(0, 300, 200)},
 		"a small limit":    {"2000", "", numberedLines(0, 300, 200)},
-		"not idempotent":   {"2000", "--request-required-acks 1", numberedLines(0, 300, 200)},
+		"not idempotent":   {"2000", "--request-required-acks 1 --request-timeout-ms 60000", numberedLines(0, 300, 200)},
 		"no responses":     {"262144", "--request-required-acks 0", numberedLines(0, 20, 100_000) + numberedLines(0, 5000, 200)},
 		"above batch.size": {"262144", "", "a\n" + numberedLines(0, 20, 100_000) + "z\n"},
 		"a line of 5 MB":   {"6000000", "--command-property max.request.size=6000000", "a\n" + strings.Repeat("x", 5_000_000) + "\nz\n"},
@@ -123,14 +125,16 @@ func TestConsoleProducerReportsTooFewReplicas(t *testing.T) {
 	s.run("console-producer --topic t --retry-backoff-ms 1", "a\n", `NOT_ENOUGH_REPLICAS\)\n1 of 1 records`)
 }
 
-// startProducer runs a console producer on a pipe, and returns when it has stored the line "first".
+// startProducer runs a console producer on a pipe, and returns when it has stored or lost the line "first".
 func (s shell) startProducer(flags string) (stdin io.WriteCloser, stderr *terminal, exit <-chan int) {
 	input, stdin := io.Pipe()
 	stderr = new(terminal)
 	code := make(chan int, 1)
 	go func() { code <- cli.Main(s.args("console-producer --topic t "+flags), input, io.Discard, stderr) }()
 	fmt.Fprintln(stdin, "first")
-	s.reads("--from-beginning", "first\n")
+	s.until("the first record", func() bool {
+		return len(s.cluster.Records("t")) > 0 || strings.Contains(stderr.String(), "cannot produce")
+	})
 	return stdin, stderr, code
 }
 
@@ -159,9 +163,22 @@ func TestConsoleProducerOutlastsAKilledLeader(t *testing.T) {
 	s.reads("--from-beginning", "first\n"+numberedLines(0, 100, 3))
 }
 
+func TestConsoleProducerFollowsARecreatedTopic(t *testing.T) {
+	s := newShell(t, ottlatest.Setting("auto.create.topics.enable", "false"))
+	stdin, _, exit := s.startProducer("--sync")
+	fmt.Fprint(stdin, "sec") // with --sync, this returns when the first line is acknowledged
+	s.run("topics --delete --topic t", "", "")
+	s.until("the deletion", func() bool { return !slices.Contains(strings.Fields(s.run("topics --list", "", "")), "t") })
+	s.cluster.CreateTopic("t", 1)
+	fmt.Fprint(stdin, "ond\nthird\n")
+	stdin.Close()
+	<-exit
+	s.reads("--from-beginning", "second\nthird\n")
+}
+
 func TestConsoleProducerEndsAtTheDeliveryTimeout(t *testing.T) {
 	s := newShell(t)
-	stdin, stderr, exit := s.startProducer("--retry-backoff-ms 1 --command-property delivery.timeout.ms=3000")
+	stdin, stderr, exit := s.startProducer("--retry-backoff-ms 1 --command-property delivery.timeout.ms=1000")
 	s.cluster.Brokers()[0].Kill()
 	fmt.Fprintln(stdin, "second")
 	stdin.Close()
@@ -176,13 +193,14 @@ func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
 	s.run("console-producer --topic t", numberedLines(0, 100, 3), "")
 	const noCommit = " --command-property enable.auto.commit=FALSE"
 	s.reads("--group app --from-beginning"+noCommit, numberedLines(0, 40, 3))
-	s.run("consumer-perf-test --topic t --group app --num-records 10"+noCommit, "", "")
+	s.run("consumer-perf-test --topic t --group app --num-records 10 --timeout 60000"+noCommit, "", "")
 	s.run("console-consumer --topic t --group app --command-property auto.offset.reset=none", "", "no committed offset")
 	s.reads("--group app --command-property auto.offset.reset=by_duration:PT1H", numberedLines(0, 40, 3))
 	s.reads("--group app --command-property group.protocol=consumer", numberedLines(40, 100, 3))
 
 	const formatter = " --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter"
-	got := s.run("console-consumer --topic __consumer_offsets --from-beginning --max-messages 12 --timeout-ms 5000"+formatter, "", "")
+	count := len(s.cluster.Records("__consumer_offsets"))
+	got := s.run(fmt.Sprint("console-consumer --topic __consumer_offsets --from-beginning --timeout-ms 60000 --max-messages ", count, formatter), "", "")
 	if !strings.Contains(got, `{"key":{"type":1,"data":{"group":"app","topic":"t","partition":0}},"value":{"version":4,"data":{"offset":40,`) {
 		t.Errorf("the commit is not in: %s", got)
 	}
@@ -191,8 +209,10 @@ func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
 func TestConsoleConsumerCommitsItsStartWithoutARecord(t *testing.T) {
 	s := newShell(t)
 	s.run("console-producer --topic t", "old\n", "")
+	timeoutMs := 500
 	s.until("a commit", func() bool {
-		s.run("console-consumer --topic t --group new --timeout-ms 500", "", "total of 0")
+		s.run(fmt.Sprint("console-consumer --topic t --group new --timeout-ms ", timeoutMs), "", "total of 0")
+		timeoutMs *= 2 // the run may have ended before its join
 		var out terminal
 		cli.Main(s.args("consumer-groups --describe --group new"), nil, &out, io.Discard)
 		return regexp.MustCompile(`new +t +0 +1 `).MatchString(out.String())

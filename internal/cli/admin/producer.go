@@ -26,7 +26,7 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	case "1":
 		acks = kgo.LeaderAck()
 	}
-	idempotent := s.Bool("enable.idempotence") && acks == kgo.AllISRAcks() && s.Long("retries") > 0
+	idempotent := s.Idempotent()
 	if !idempotent && s.Has("enable.idempotence") && s.Bool("enable.idempotence") {
 		return nil, errors.New("enable.idempotence needs acks=all and at least one retry")
 	}
@@ -54,6 +54,11 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 		kgo.RecordDeliveryTimeout(max(s.Millis("delivery.timeout.ms"), time.Second)),
 		kgo.MaxBufferedBytes(int(s.Long("buffer.memory"))),
 	), nil
+}
+
+// Idempotent reports whether a producer's settings allow idempotence.
+func (s *Settings) Idempotent() bool {
+	return s.Bool("enable.idempotence") && !s.Is("acks", "0") && !s.Is("acks", "1") && s.Long("retries") > 0
 }
 
 func (s *Settings) partitioner() kgo.Partitioner {

@@ -147,7 +147,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if err != nil {
 		return err
 	}
-	sender, err := newSender(settings, seeds, s.Err)
+	sender, err := newSender(settings, seeds, s.Err, ctx.Done())
 	if err != nil {
 		return err
 	}
@@ -220,46 +220,35 @@ func producerSettings(cmd *cobra.Command) (*admin.Settings, error) {
 func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	records := make(chan *kgo.Record)
+	input := newBacklog(sender.settings.Long("buffer.memory"))
+	if sync {
+		input.maxBytes = 0
+	}
 	readErr := make(chan error, 1)
 	go func() {
-		defer close(records)
-		readErr <- readRecords(ctx, reader, records)
+		defer close(input.records)
+		readErr <- input.fill(ctx, reader)
 	}()
-	for {
+	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-			return nil
-		case first, ok := <-records:
+		case first, ok := <-input.records:
 			if !ok {
 				return <-readErr
 			}
 			chunk := []*kgo.Record{first}
 			if !sync {
-				chunk = fillChunk(ctx, chunk, records, sender.settings)
+				chunk = fillChunk(ctx, chunk, input.records, sender.settings)
 			}
 			sender.send(chunk)
 			if sync && sender.lost > 0 {
 				return command.Exit(1)
 			}
+			input.release(chunk)
 		}
 	}
-}
-
-func readRecords(ctx context.Context, reader *lineReader, records chan<- *kgo.Record) error {
-	for ctx.Err() == nil {
-		r, err := reader.next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		r.Timestamp = time.Now()
-		select {
-		case records <- r:
-		case <-ctx.Done():
-		}
+	if !sync {
+		sender.send(input.drain())
 	}
 	return nil
 }

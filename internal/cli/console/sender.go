@@ -23,12 +23,15 @@ import (
 //   - A record may exceed batch.size. It goes through a second client.
 //   - A batch that is too large for the topic is split, and a refused batch does not fail later ones.
 //   - A broker that is down uses up no retries.
+//   - A topic may be deleted and created again.
 //
 // It sends one chunk of records at a time, so that what it sends again stays in order.
 type sender struct {
 	settings     *admin.Settings
 	stderr       io.Writer
-	small, large *kgo.Client // for chunks without and with a record above batch.size
+	interrupted  <-chan struct{}
+	options      []kgo.Opt
+	small, large *kgo.Client // with batches up to batch.size and max.request.size
 	batchBytes   int64
 	total, lost  int
 	// With acks=0, no response reports a batch that is too large, or orders the two clients. So the
@@ -54,27 +57,40 @@ type partitionAttempt struct {
 
 var (
 	errNoMetadata      = errors.New("the topic does not exist, or no broker responded within max.block.ms")
+	errInterrupted     = errors.New("interrupted while the topic did not exist, or no broker responded")
 	errDeliveryTimeout = errors.New("no acknowledgement arrived within delivery.timeout.ms")
 )
 
-func newSender(settings *admin.Settings, seeds []string, stderr io.Writer) (*sender, error) {
+func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, interrupted <-chan struct{}) (*sender, error) {
 	opts, err := settings.Options(seeds)
 	if err != nil {
 		return nil, err
 	}
 	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size"), unacknowledged: settings.Is("acks", "0")}
+	s.interrupted = interrupted
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1),
 		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s, admin.NewOutage(stderr)), kgo.WithLogger(s))
-	s.small, err = kgo.NewClient(slices.Concat(opts, admin.BatchLimit(s.batchBytes))...)
+	s.options = opts
+	return s, s.connect()
+}
+
+// connect creates the clients, or replaces them.
+func (s *sender) connect() error {
+	small, err := kgo.NewClient(slices.Concat(s.options, admin.BatchLimit(s.batchBytes))...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s.large, err = kgo.NewClient(slices.Concat(opts, admin.BatchLimit(settings.Long("max.request.size")))...)
+	large, err := kgo.NewClient(slices.Concat(s.options, admin.BatchLimit(s.settings.Long("max.request.size")))...)
 	if err != nil {
-		s.small.Close()
-		return nil, err
+		small.Close()
+		return err
 	}
-	return s, nil
+	if s.small != nil {
+		s.close()
+	}
+	s.small = small
+	s.large = large
+	return nil
 }
 
 func (s *sender) close() {
@@ -123,7 +139,7 @@ func (s *sender) deliver(chunk []*kgo.Record) {
 		return
 	}
 	var again []*kgo.Record
-	for i, err := range s.try(chunk) {
+	for i, err := range s.tryCurrentTopic(chunk) {
 		tooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
 		switch {
 		case err == nil:
@@ -145,12 +161,42 @@ func (s *sender) hasLargeRecord(chunk []*kgo.Record) bool {
 	return slices.ContainsFunc(chunk, func(r *kgo.Record) bool { return recordBytes(r)+admin.BatchOverheadBytes > s.batchBytes })
 }
 
+// tryCurrentTopic is try, with a second attempt if the topic was created again. A franz-go client
+// never adopts the new topic id, so that needs new clients.
+func (s *sender) tryCurrentTopic(chunk []*kgo.Record) []error {
+	results := s.try(chunk)
+	var again []*kgo.Record
+	var indexes []int
+	for i, err := range results {
+		if errors.Is(err, kerr.UnknownTopicID) {
+			again = append(again, chunk[i])
+			indexes = append(indexes, i)
+		}
+	}
+	if len(again) == 0 {
+		return results
+	}
+	if err := s.connect(); err != nil {
+		return results
+	}
+	for i, err := range s.try(again) {
+		results[indexes[i]] = err
+	}
+	return results
+}
+
+func (s *sender) clientFor(chunk []*kgo.Record) *kgo.Client {
+	// Without idempotence, only one request is in flight, so small batches are slow over a long link.
+	fillRequests := !s.settings.Idempotent() && !s.settings.Has("batch.size")
+	if s.unacknowledged || fillRequests || s.hasLargeRecord(chunk) {
+		return s.large
+	}
+	return s.small
+}
+
 // try produces records once, and returns the result of each.
 func (s *sender) try(chunk []*kgo.Record) []error {
-	client := s.small
-	if s.unacknowledged || s.hasLargeRecord(chunk) {
-		client = s.large
-	}
+	client := s.clientFor(chunk)
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
 	assigned := make(chan struct{})
@@ -177,7 +223,7 @@ func (s *sender) try(chunk []*kgo.Record) []error {
 		})
 	}
 	// Nothing is sent before all records are in their batches, so none can overtake a refused one.
-	s.await("the metadata of topic "+chunk[0].Topic, "max.block.ms", func() { <-assigned }, func() { fail(errNoMetadata) })
+	s.await("the metadata of topic "+chunk[0].Topic, "max.block.ms", func() { s.awaitAssigned(assigned, fail) }, func() { fail(errNoMetadata) })
 	flush := func() { _ = client.Flush(context.Background()) } // only its context can fail it
 	s.await("an acknowledgement", "delivery.timeout.ms", flush, func() { fail(errDeliveryTimeout) })
 	pending.Wait()
@@ -191,6 +237,17 @@ func (s *sender) await(what, timeoutKey string, wait, giveUp func()) {
 	timeout := time.AfterFunc(max(s.settings.Millis(timeoutKey), time.Second), giveUp)
 	defer timeout.Stop()
 	wait()
+}
+
+// awaitAssigned waits until all records have a partition, but only briefly after a signal.
+func (s *sender) awaitAssigned(assigned <-chan struct{}, fail context.CancelCauseFunc) {
+	select {
+	case <-assigned:
+	case <-s.interrupted:
+		timeout := time.AfterFunc(time.Second, func() { fail(errInterrupted) })
+		defer timeout.Stop()
+		<-assigned
+	}
 }
 
 func (a *attempt) countAssigned() {

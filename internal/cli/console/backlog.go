@@ -1,0 +1,69 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// backlog holds the records that arrive while a chunk is in flight. If they stayed in the pipe or
+// the terminal, a signal would drop them without a count.
+type backlog struct {
+	records  chan *kgo.Record
+	bytes    atomic.Int64 // read, and not yet released
+	maxBytes int64        // the last record may exceed it
+	released chan struct{}
+}
+
+func newBacklog(maxBytes int64) *backlog {
+	const maxRecords = 1 << 15
+	return &backlog{records: make(chan *kgo.Record, maxRecords), maxBytes: maxBytes, released: make(chan struct{}, 1)}
+}
+
+// fill reads records until the input or ctx ends.
+func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
+	for ctx.Err() == nil {
+		if b.bytes.Load() > b.maxBytes {
+			select {
+			case <-b.released:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		r, err := reader.next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		r.Timestamp = time.Now()
+		b.bytes.Add(recordBytes(r))
+		select {
+		case b.records <- r:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// release frees the space of records that are acknowledged or lost.
+func (b *backlog) release(chunk []*kgo.Record) {
+	b.bytes.Add(-recordBytes(chunk...))
+	select {
+	case b.released <- struct{}{}:
+	default:
+	}
+}
+
+// drain takes the records that are waiting.
+func (b *backlog) drain() (chunk []*kgo.Record) {
+	for len(b.records) > 0 {
+		chunk = append(chunk, <-b.records)
+	}
+	return chunk
+}
