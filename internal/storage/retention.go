@@ -138,9 +138,11 @@ func (l *Log) removeFirst(v view, n int) error {
 // changeDirBesideAppends releases mu while it renames or removes files that the log no longer lists.
 // flushMu stays held, so the log is not closed, moved or truncated meanwhile.
 func (l *Log) changeDirBesideAppends(change func() error) error {
+	l.isChangingDir = true
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
+		l.isChangingDir = false
 		l.dirChanges++ // only now, because an append may have synced the directory in between
 	}()
 	return change()

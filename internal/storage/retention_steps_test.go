@@ -133,6 +133,9 @@ func TestFsyncedAppendDuringRetentionSurvivesACrash(t *testing.T) {
 			if l.BlocksAppends() {
 				return errors.New("appends wait for the rename of a flushed segment")
 			}
+			if _, needed := l.StartCheckpoint(); !needed {
+				return errors.New("a checkpoint drops the log start offset while the segments below it exist")
+			}
 			appendOne()
 			return errPowerCut
 		}

@@ -210,7 +210,8 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 		start = min(start, l.startIfTiered)
 	}
 	l.startMoved.Store(false)
-	if needed = cfg.Tier != nil || start != l.published.segments[0].Base; needed {
+	needed = cfg.Tier != nil || start != l.published.segments[0].Base || l.isChangingDir
+	if needed {
 		l.confirmStart(start)
 	}
 	return start, needed
