@@ -77,7 +77,7 @@ type Log struct {
 	// at the last fsync of the directory, so the directory needs an fsync while the two differ.
 	dirChanges       uint64
 	dirChangesSynced uint64
-	isChangingDir    bool // during changeDirBesideAppends, when deleted segments may still have their files
+	isChangingDir    bool    // during changeDirBesideAppends, when deleted segments may still have their files
 	lastFlush        int64   // the time of the last flush, in Unix milliseconds
 	snapshots        []int64 // offsets of the producer snapshots on disk, ascending
 	// snapshotOffset is the offset of the snapshot that the producer state was last loaded from or
