@@ -31,8 +31,26 @@ store_emulators() {
 	command -v fake-gcs-server >/dev/null || GOBIN=$dir/bin go install github.com/fsouza/fake-gcs-server@v1.56.1
 }
 
+# install_tools installs what the interop tests and the packages need.
+install_tools() {
+	debian kcat openssl krb5-kdc krb5-admin-server krb5-user libsasl2-modules-gssapi-mit prometheus chromium iproute2 rpm umoci curl
+	if ! python3 -c 'import confluent_kafka' 2>/dev/null; then # it has a newer librdkafka than kcat
+		python3 -m pip --version >/dev/null || debian python3-pip
+		python3 -m pip install --quiet --upgrade --target "$cache/ottla-python" confluent-kafka==2.16.2
+	fi
+	command -v weed >/dev/null || micromamba create -q -y -p "$cache/ottla-seaweedfs" -c conda-forge seaweedfs=4.18
+	[ -x "$cache/ottla-actionlint/bin/actionlint" ] || micromamba create -q -y -p "$cache/ottla-actionlint" -c conda-forge actionlint=1.7.12
+	store_emulators
+	test/interop/libs.sh >/dev/null
+	test/interop/libs.sh conformance >/dev/null
+}
+
 # kafka_jars fetches Kafka 4.4.0 and exports KAFKA_LIBS.
 kafka_jars() {
 	KAFKA_LIBS=$(test/interop/libs.sh)
 	export KAFKA_LIBS
 }
+
+# These packages of test/interop take minutes each, so .ci/release runs them.
+# shellcheck disable=SC2034
+long_interop='/(compaction|folders|mirror|raft|rebalance|zookeeper)$'
