@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,9 +50,29 @@ func TestCommandReference(t *testing.T) {
 	requireCurrent(t, "commands.md", index.String()+sections.String())
 }
 
+// commonFlag matches the help of a flag that the page's introduction explains, with its continuation lines.
+var commonFlag = regexp.MustCompile(`(?m)^ +((?:-\w, )?--(?:bootstrap-server|bootstrap-controller|command-config|help|version))` +
+	`(?: file| host:port\S*)?\s+(?:a broker of the cluster,|(?:brokers|controllers) to (?:ask|contact)|` +
+	`a properties file \w+ client settings$|help for|print the Kafka version).*\n(?: {10,}.*\n)*`)
+
+// foldCommonFlags replaces the help of the common flags by a list of their names.
+func foldCommonFlags(help string) string {
+	var names []string
+	for _, match := range commonFlag.FindAllStringSubmatch(help, -1) {
+		names = append(names, strings.Replace(match[1], ", ", "/", 1))
+	}
+	if len(names) < 2 {
+		return help
+	}
+	help = emptyHeading.ReplaceAllString(commonFlag.ReplaceAllString(help, "")+"\n", "")
+	return help + "Common flags: " + strings.Join(names, ", ") + "\n"
+}
+
+var emptyHeading = regexp.MustCompile(`(?m)^(?:Global )?Flags:\n\n`)
+
 func writeHelp(t *testing.T, b *strings.Builder, path ...string) {
 	t.Helper()
-	help := ottla(t, append([]string{"help"}, path...))
+	help := foldCommonFlags(ottla(t, append([]string{"help"}, path...)))
 	fmt.Fprintf(b, "\n#%s ottla %s\n\n```text\n%s```\n", strings.Repeat("#", len(path)), strings.Join(path, " "), help)
 	if path[0] == "completion" { // its subcommands' help is the library's text
 		return
