@@ -176,6 +176,30 @@ func TestConsoleProducerFollowsARecreatedTopic(t *testing.T) {
 	s.reads("--from-beginning", "second\nthird\n")
 }
 
+func TestConsoleConsumerFollowsARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	for _, flags := range []string{"--topic t", "--topic t --partition 0", "--include t", "--topic t --group g --command-property enable.auto.commit=false"} {
+		t.Run(flags, func(t *testing.T) {
+			s := newShell(t, ottlatest.Setting("auto.create.topics.enable", "false"))
+			s.run("console-producer --topic t", "old\n", "")
+			var out, stderr terminal
+			var consumer sync.WaitGroup
+			consumer.Go(func() {
+				cli.Main(s.args("console-consumer --from-beginning --max-messages 2 --timeout-ms 90000 "+flags), nil, &out, &stderr)
+			})
+			s.until("the first record", func() bool { return out.String() != "" })
+			s.run("topics --delete --topic t", "", "")
+			s.until("the deletion", func() bool { return !slices.Contains(strings.Fields(s.run("topics --list", "", "")), "t") })
+			s.cluster.CreateTopic("t", 1)
+			s.run("console-producer --topic t", "new\n", "")
+			consumer.Wait()
+			if out.String() != "old\nnew\n" {
+				t.Errorf("the consumer printed %q, and:\n%s", &out, &stderr)
+			}
+		})
+	}
+}
+
 func TestConsoleProducerEndsAtTheDeliveryTimeout(t *testing.T) {
 	s := newShell(t)
 	stdin, stderr, exit := s.startProducer("--retry-backoff-ms 1 --command-property delivery.timeout.ms=1000")

@@ -74,6 +74,7 @@ func (j *consumeJob) printAll(ctx context.Context, s *command.Streams, client *k
 			return stopped(s, err)
 		}
 		client.AllowRebalance()
+		j.followRecreated(ctx, s, client, fetches)
 	}
 	return nil
 }
@@ -124,6 +125,7 @@ func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.C
 			return nil, err
 		}
 		client.AllowRebalance()
+		j.followRecreated(ctx, s, client, fetches)
 	}
 }
 
