@@ -21,6 +21,12 @@ var (
 	ErrNoAddress    = errors.New("the node has no known address")
 )
 
+// ConnectError wraps the error of a request that got no connection: the dial or the handshake failed, or
+// outlasted the request's timeout.
+type ConnectError struct{ error }
+
+func (e ConnectError) Unwrap() error { return e.error }
+
 // Client talks to one node over one connection, which it makes when there is something to send, and makes again
 // after it broke. Any goroutine may use it.
 type Client struct {
@@ -260,6 +266,10 @@ func (c *Client) timedOut(k *call) {
 		return
 	}
 	found, addr := remove(&c.waiting, k), c.addr
+	err := fmt.Errorf("%w from %s", ErrTimeout, addr)
+	if c.session == nil {
+		err = ConnectError{err}
+	}
 	var broken []*call
 	if found {
 		for _, s := range c.attempts {
@@ -278,7 +288,7 @@ func (c *Client) timedOut(k *call) {
 	if !found {
 		return
 	}
-	k.end(fmt.Errorf("%w from %s", ErrTimeout, addr))
+	k.end(err)
 	c.finishAll(broken, fmt.Errorf("%w: %s did not answer another request", ErrDisconnected, addr))
 }
 

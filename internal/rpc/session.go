@@ -112,7 +112,7 @@ func (s *session) failAttempt(err error) {
 	c := s.client
 	if c.attempts[len(c.attempts)-1] == s {
 		for _, k := range c.waiting {
-			c.failLater(k, err)
+			c.failLater(k, ConnectError{err})
 		}
 		c.waiting = nil
 		c.connectLater()

@@ -24,6 +24,8 @@ type traits struct {
 	// advertisedPort replaces the proxy's own in Metadata.
 	advertisedPort int32
 	tls            *tls.Config
+	// closes selects the requests at which the proxy closes the connection.
+	closes func(req protocol.Request) bool
 	// intercept may respond in the broker's place, and rewrite may change the broker's response.
 	intercept func(req protocol.Request) protocol.Response
 	rewrite   func(req protocol.Request, resp protocol.Response)
@@ -112,6 +114,9 @@ func (p *proxy) forward(frame []byte, client, broker net.Conn) error {
 	d := wire.NewDecoder(frame)
 	if err := errors.Join(header.Decode(d, protocol.RequestHeaderVersion(key, version)), req.Decode(d, version)); err != nil {
 		return err
+	}
+	if p.closes != nil && p.closes(req) {
+		return errors.New("the request is refused")
 	}
 	var resp protocol.Response
 	if p.intercept != nil {

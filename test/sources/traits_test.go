@@ -280,6 +280,29 @@ func TestFewConnections(t *testing.T) {
 	}
 }
 
+// A broker with outdated metadata closes each connection that asks for a partition that it has lost.
+func TestClosedConnectionIsNoLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	var toClose atomic.Int32
+	w.produce(0, "a")
+	w.expect("create --topics t --source "+w.proxy(traits{closes: func(req protocol.Request) bool {
+		fetch, ok := req.(*protocol.FetchRequest)
+		return ok && len(fetch.Topics) > 0 && fetch.Topics[0].Partitions[0].Partition == 1 && toClose.Add(-1) >= 0
+	}}), 0)
+	w.await("t-0 copying 1 1 1 0")
+	toClose.Store(2) // the second is the first request of a new connection
+	for offset := 1; offset <= 3; offset++ {
+		w.produce(1, "b")
+		w.await(fmt.Sprintf("t-1 copying 1 %d %[1]d 0", offset))
+		w.produce(0, "a")
+		w.await(fmt.Sprintf("t-0 copying 1 %d %[1]d 0", offset+1))
+	}
+	if out := w.expect("describe", 0); strings.Contains(out, "refuses further connections") {
+		t.Error(out)
+	}
+}
+
 func TestOldVersionsOfTheAPIs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2)

@@ -23,7 +23,6 @@ type connection struct {
 	inFlight int
 
 	isIdentified bool // the source's cluster id has been seen at this address
-	isUp         bool // the last request got a response
 	// mutedUntil is the monotonic time until which the broker does not read the connection (KIP-219).
 	mutedUntil time.Duration
 	fetchLimit
@@ -40,7 +39,7 @@ func (conn *connection) close() {
 	if conn.client != nil {
 		conn.client.Close()
 	}
-	conn.client, conn.isUp = nil, false
+	conn.client = nil
 }
 
 func (conn *connection) closeIfIdle() {
@@ -129,13 +128,9 @@ func send[R protocol.Response](conn *connection, build builder, limit int16, don
 func (conn *connection) note(resp protocol.Response, err error) {
 	now := conn.c.Env.Monotonic()
 	if err != nil {
-		if !conn.isUp {
-			conn.noteRefusal(now, err)
-		}
-		conn.isUp = false
+		conn.noteFailure(now, err)
 		return
 	}
-	conn.isUp = true
 	if field := reflect.ValueOf(resp).Elem().FieldByName("ThrottleTimeMs"); field.IsValid() && field.Int() > 0 {
 		conn.mutedUntil = now + throttleTime(field.Int())
 	}

@@ -28,8 +28,10 @@ type fetchLimit struct {
 	maxFetchers int           // 0 if no limit is known
 }
 
-func (l *fetchLimit) noteRefusal(now time.Duration, err error) {
-	if !errors.Is(err, rpc.ErrClosed) && !errors.Is(err, rpc.ErrUnsupportedVersion) {
+// noteFailure counts only a failure to connect as a refusal. A broker that closes an established connection
+// has another reason than its limit, such as outdated metadata.
+func (l *fetchLimit) noteFailure(now time.Duration, err error) {
+	if errors.As(err, &rpc.ConnectError{}) {
 		l.refusedAt = now
 	}
 }
@@ -84,11 +86,7 @@ func (p *Pace) Throttle() time.Duration {
 func (p *Pace) OnRequest() { p.sentAt = p.now() }
 
 // OnFailure notes that the request got no response.
-func (p *Pace) OnFailure(err error) {
-	if !p.IsUp() {
-		p.conn.noteRefusal(p.now(), err)
-	}
-}
+func (p *Pace) OnFailure(err error) { p.conn.noteFailure(p.now(), err) }
 
 // OnResponse takes a response's throttle time. It reports whether the broker limits its connections: it has failed
 // a new one, and has served this one both before and afterwards.
