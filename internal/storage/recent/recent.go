@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// MaxBytes is the memory of a Pool, which it allocates as it needs it.
+	// MaxBytes bounds the memory of a Pool. Only a chunk that a log owns takes memory.
 	MaxBytes   = 8 << 20
 	chunkBytes = 8 << 10
 	// maxBatchBytes is the largest batch that is kept. For a larger one, the system calls hardly count.
@@ -34,7 +34,7 @@ type Pool struct {
 
 // chunk holds consecutive batches of one log.
 type chunk struct {
-	// pins counts the regions that readers hold. It rises only under mu, and while it is above 0, bytes only grows.
+	// pins counts the regions that readers hold. It rises only under mu, and while it is above 0, no byte is overwritten.
 	pins atomic.Int32
 
 	mu          sync.Mutex
@@ -63,13 +63,13 @@ func (t *Tail) Add(p *Pool, b record.Batch, now time.Duration) {
 	}
 }
 
-// Drop forgets the batches. The regions that readers hold stay as they are.
+// Drop forgets the batches, and frees their memory. The regions that readers hold stay as they are.
 func (t *Tail) Drop() {
 	if c := t.current.Swap(nil); c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.owner == t {
-			c.owner = nil
+			c.owner, c.bytes = nil, nil
 		}
 	}
 }
@@ -88,11 +88,18 @@ func (c *chunk) claim(t *Tail, offset int64) bool {
 	return true
 }
 
+// extend adds the log's next batch. A full chunk starts again, unless a reader holds a part of it.
 func (c *chunk) extend(t *Tail, b record.Batch, now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.owner != t || c.next != b.BaseOffset() || len(c.bytes)+len(b) > chunkBytes {
+	if c.owner != t || c.next != b.BaseOffset() {
 		return false
+	}
+	if len(c.bytes)+len(b) > chunkBytes {
+		if c.pins.Load() > 0 {
+			return false
+		}
+		c.bytes, c.first = c.bytes[:0], c.next
 	}
 	c.bytes, c.next, c.appendedAt = append(c.bytes, b...), b.NextOffset(), now
 	return true

@@ -93,3 +93,24 @@ func TestRegionsAreTheLogsBytes(t *testing.T) {
 		t.Errorf("only %d reads have found their batches", hits)
 	}
 }
+
+func TestMemoryFollowsTheLogs(t *testing.T) {
+	pool := new(Pool)
+	allocated := func() (total int) {
+		for i := range pool.chunks {
+			total += cap(pool.chunks[i].bytes)
+		}
+		return total
+	}
+	var tail Tail
+	for i := range int64(100) {
+		tail.Add(pool, batchAt(t, 2*i, make([]byte, 1000)), 0)
+	}
+	if got := allocated(); got != chunkBytes {
+		t.Errorf("one log takes %d bytes, want %d", got, chunkBytes)
+	}
+	tail.Drop()
+	if got := allocated(); got != 0 {
+		t.Errorf("a closed log takes %d bytes", got)
+	}
+}
