@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,32 +44,34 @@ func (r *run) checkLedger(ctx context.Context, c *beside.Cluster, topic string) 
 	return nil
 }
 
-// resources are the metrics that must return to their level. The margins cover what depends on the
+// resources must return to their level. The margins cover what depends on the
 // partitions that a node has at the moment, and on which controller is active.
 var resources = [...]struct {
-	metric string
+	name   string
+	prefix string // of its line in the heap profile or in the metrics
 	margin float64
-}{{"go_memstats_heap_alloc_bytes", 4 << 20}, {"go_goroutines", 25}, {"process_open_fds", 25}}
+}{{"heap", "# HeapAlloc =", 4 << 20}, {"goroutines", "go_goroutines", 25}, {"descriptors", "process_open_fds", 25}}
 
 type usage [len(resources)]float64
 
 func (r *run) nodes() []*beside.Node { return slices.Concat(r.source.Nodes(), r.destination.Nodes()) }
 
-func (r *run) usages() (all []usage, _ error) {
+// usages also saves each node's heap profile with this suffix, for go tool pprof -base.
+func (r *run) usages(suffix string) (all []usage, _ error) {
 	for _, n := range r.nodes() {
-		var page []byte
-		var err error
-		// A sync.Pool keeps its buffers through one collection.
-		for _, path := range []string{"/debug/pprof/heap?gc=1", "/debug/pprof/heap?gc=1", "/metrics"} {
-			if page, err = beside.Get(n.HTTP, path); err != nil {
-				return nil, err
-			}
+		heap, err := profileHeap(n, n.Data+suffix)
+		if err != nil {
+			return nil, err
+		}
+		page, err := beside.Get(n.HTTP, "/metrics")
+		if err != nil {
+			return nil, err
 		}
 		var u usage
 		for i, resource := range resources {
-			_, rest, _ := strings.Cut(string(page), "\n"+resource.metric+" ")
+			_, rest, _ := strings.Cut(string(heap)+string(page), "\n"+resource.prefix+" ")
 			if _, err := fmt.Sscan(rest, &u[i]); err != nil {
-				return nil, fmt.Errorf("read %s of node %d: %w", resource.metric, n.ID, err)
+				return nil, fmt.Errorf("read %s of node %d: %w", resource.name, n.ID, err)
 			}
 		}
 		all = append(all, u)
@@ -76,19 +79,32 @@ func (r *run) usages() (all []usage, _ error) {
 	return all, nil
 }
 
+// profileHeap saves a heap profile, and returns a second one as text. That has the heap's size right after a
+// collection; the metrics would also count the profiler's garbage. It takes two collections to empty a sync.Pool.
+func profileHeap(n *beside.Node, path string) ([]byte, error) {
+	profile, err := beside.Get(n.HTTP, "/debug/pprof/heap?gc=1")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(path, profile, 0o600); err != nil {
+		return nil, err
+	}
+	return beside.Get(n.HTTP, "/debug/pprof/heap?gc=1&debug=1")
+}
+
 // awaitLevel waits until no node uses more than before, and prints the last comparison.
 func (r *run) awaitLevel(ctx context.Context, before []usage) error {
 	var table strings.Builder
 	err := beside.Retry(ctx, 5*time.Second, func() error {
 		table.Reset()
-		after, err := r.usages()
+		after, err := r.usages(".after.pprof")
 		for i, u := range after {
 			name := filepath.Base(r.nodes()[i].Data)
 			fmt.Fprintf(&table, "%-14s", name)
 			for k, resource := range resources {
-				fmt.Fprintf(&table, "  %s %.0f to %.0f", resource.metric, before[i][k], u[k])
+				fmt.Fprintf(&table, "  %s %.0f to %.0f", resource.name, before[i][k], u[k])
 				if u[k] > before[i][k]+resource.margin {
-					err = errors.Join(err, fmt.Errorf("%s of %s has not returned to its level", resource.metric, name))
+					err = errors.Join(err, fmt.Errorf("%s of %s has not returned to its level", resource.name, name))
 				}
 			}
 			fmt.Fprintln(&table)

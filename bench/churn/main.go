@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/bench/beside"
@@ -45,7 +46,7 @@ func main() {
 		err = (&run{dir: dir}).execute(context.Background())
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "churn: %v\nThe logs and the data are in %s.\n", err, dir)
+		fmt.Fprintf(os.Stderr, "churn: %v\nThe logs, the data and the heap profiles are in %s.\n", err, dir)
 		os.Exit(1)
 	}
 	_ = os.RemoveAll(dir)
@@ -62,7 +63,7 @@ func (r *run) execute(ctx context.Context) error {
 		return err
 	}
 	time.Sleep(2 * time.Second) // for the deletion of the last topic's files
-	before, err := r.usages()
+	before, err := r.usages(".before.pprof")
 	if err != nil {
 		return err
 	}
@@ -98,6 +99,9 @@ func (r *run) start(ctx context.Context) (err error) {
 	if err == nil {
 		err = beside.Topic{Name: ledgerTopic, Partitions: ledgerPartitions, Replicas: 3}.Create(ctx, r.client)
 	}
+	if err == nil {
+		err = createOffsetsTopic(ctx, &r.destination)
+	}
 	if err != nil {
 		return err
 	}
@@ -115,6 +119,19 @@ func launch(ctx context.Context, c *beside.Cluster, members []beside.Member) err
 		members[i].Log = filepath.Join(c.Dir, fmt.Sprintf("%s-%d.log", c.Kind.Name, members[i].ID))
 	}
 	return c.Launch(ctx, members...)
+}
+
+// createOffsetsTopic makes the group coordinators part of the level. The mirror would start them whenever it
+// first sees a group.
+func createOffsetsTopic(ctx context.Context, c *beside.Cluster) error {
+	client, err := c.Client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return beside.Retry(ctx, 100*time.Millisecond, func() error {
+		return kadm.NewClient(client).FindGroupCoordinators(ctx, "any").Error()
+	})
 }
 
 func (r *run) stop() {
