@@ -298,6 +298,9 @@ func TestClosedConnectionIsNoLimit(t *testing.T) {
 		w.produce(0, "a")
 		w.await(fmt.Sprintf("t-0 copying 1 %d %[1]d 0", offset+1))
 	}
+	if toClose.Load() > 0 {
+		t.Fatal("the proxy has not closed two connections")
+	}
 	if out := w.expect("describe", 0); strings.Contains(out, "refuses further connections") {
 		t.Error(out)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// MaxBytes bounds the memory of a Pool. Only a chunk that a log owns takes memory.
+	// MaxBytes bounds the memory of a Pool. Only a chunk that a log or a reader holds takes memory.
 	MaxBytes   = 8 << 20
 	chunkBytes = 8 << 10
 	// maxBatchBytes is the largest batch that is kept. For a larger one, the system calls hardly count.
@@ -51,7 +51,6 @@ type Tail struct{ current atomic.Pointer[chunk] }
 // Calls of Add and Drop for one Tail must not overlap.
 func (t *Tail) Add(p *Pool, b record.Batch, now time.Duration) {
 	if len(b) > maxBatchBytes {
-		t.Drop()
 		return
 	}
 	if c := t.current.Load(); c != nil && c.extend(t, b, now) {
@@ -88,18 +87,18 @@ func (c *chunk) claim(t *Tail, offset int64) bool {
 	return true
 }
 
-// extend adds the log's next batch. A full chunk starts again, unless a reader holds a part of it.
+// extend adds a batch. If it does not fit or follows a gap, the chunk starts again, unless a reader holds a part of it.
 func (c *chunk) extend(t *Tail, b record.Batch, now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.owner != t || c.next != b.BaseOffset() {
+	if c.owner != t {
 		return false
 	}
-	if len(c.bytes)+len(b) > chunkBytes {
+	if c.next != b.BaseOffset() || len(c.bytes)+len(b) > chunkBytes {
 		if c.pins.Load() > 0 {
 			return false
 		}
-		c.bytes, c.first = c.bytes[:0], c.next
+		c.bytes, c.first = c.bytes[:0], b.BaseOffset()
 	}
 	c.bytes, c.next, c.appendedAt = append(c.bytes, b...), b.NextOffset(), now
 	return true

@@ -114,3 +114,15 @@ func TestMemoryFollowsTheLogs(t *testing.T) {
 		t.Errorf("a closed log takes %d bytes", got)
 	}
 }
+
+func TestMixedSizesAllocateNothing(t *testing.T) {
+	var tail Tail
+	pool := new(Pool)
+	small, large := batchAt(t, 0, nil), batchAt(t, 2, make([]byte, maxBatchBytes))
+	if n := testing.AllocsPerRun(100, func() {
+		tail.Add(pool, small, 0)
+		tail.Add(pool, large, 0)
+	}); n > 0 {
+		t.Errorf("two appends make %v allocations", n)
+	}
+}
