@@ -27,8 +27,6 @@ public final class Lane {
     volatile String missingInternal;
     /** How many keys the lane has taken from Keys. */
     final AtomicInteger keysUsed = new AtomicInteger();
-    volatile boolean tearingDown;
-    volatile boolean ranIsolated;
     volatile Sentences sentences; // null unless the method is listed
     /** When the running case started, or 0. */
     volatile long startedMillis;

@@ -14,10 +14,6 @@ import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.regex.Pattern;
-import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
-import org.junit.jupiter.api.extension.ConditionEvaluationResult;
-import org.junit.jupiter.api.extension.ExecutionCondition;
-import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.platform.engine.DiscoverySelector;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
@@ -36,7 +32,7 @@ import org.slf4j.LoggerFactory;
  * status, milliseconds, the case's name and the failure, separated by tabs. A method that has a log
  * already is skipped, so several JVMs can share a directory.
  */
-public final class Runner implements ExecutionCondition, AfterTestExecutionCallback {
+public final class Runner {
     private static final long CASE_TIMEOUT_MILLIS = 150_000;
 
     private record Method(String name, String id) { }
@@ -137,7 +133,6 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
     private static String run(Launcher launcher, Lane lane, Method method) throws IOException {
         PrintStream log = new PrintStream(new FileOutputStream(lane.log, true), true);
         lane.out = lane.err = log;
-        lane.ranIsolated = false;
         lane.sentences = Sentences.METHODS.contains(method.name()) ? new Sentences() : null;
         lane.exitProcedures.clear();
         StringBuilder lines = new StringBuilder();
@@ -146,7 +141,6 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
             public void executionStarted(TestIdentifier test) {
                 if (test.isTest()) {
                     lane.missingInternal = null;
-                    lane.tearingDown = false;
                     lane.keysUsed.set(0);
                     lane.startedMillis = System.currentTimeMillis();
                 }
@@ -189,19 +183,5 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
 
     private static String oneLine(String text) {
         return text.replaceAll("\\s+", " ");
-    }
-
-    /** Skips the variant with combined nodes of a method that has run with separate controllers. */
-    @Override
-    public ConditionEvaluationResult evaluateExecutionCondition(ExtensionContext context) {
-        Lane lane = Lane.current();
-        lane.ranIsolated |= context.getDisplayName().contains("Raft-Isolated");
-        return lane.ranIsolated && context.getDisplayName().contains("Raft-Combined")
-            ? ConditionEvaluationResult.disabled("ran with separate controllers") : ConditionEvaluationResult.enabled("");
-    }
-
-    @Override
-    public void afterTestExecution(ExtensionContext context) {
-        Lane.current().tearingDown = true;
     }
 }

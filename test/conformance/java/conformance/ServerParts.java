@@ -133,7 +133,7 @@ record ServerParts(OttlaNode node) {
         };
     }
 
-    private Object logManager(String method, Object[] args, Class<?> type) {
+    private Object logManager(String method, Object[] args, Class<?> type) throws InterruptedException {
         return switch (method) {
             case "getLog" -> Optional.ofNullable(log((TopicPartition) args[0], args.length > 1 && (Boolean) args[1]));
             case "liveLogDirs" -> node.config.logDirs().stream().map(File::new).toList();
@@ -155,7 +155,19 @@ record ServerParts(OttlaNode node) {
         });
     }
 
-    private UnifiedLog log(TopicPartition tp, boolean future) {
+    /** A move between directories renames the old log and then the new one, so for a moment neither has the partition's name. */
+    private UnifiedLog log(TopicPartition tp, boolean future) throws InterruptedException {
+        while (true) {
+            boolean isMoving = !future && node.alive() && findLog(tp, true) != null;
+            UnifiedLog log = findLog(tp, future);
+            if (log != null || !isMoving) {
+                return log;
+            }
+            Thread.sleep(10);
+        }
+    }
+
+    private UnifiedLog findLog(TopicPartition tp, boolean future) {
         for (String parent : node.config.logDirs()) {
             File[] found = new File(parent).getAbsoluteFile()
                 .listFiles((dir, name) -> future ? name.startsWith(tp + ".") && name.endsWith("-future") : name.equals(tp.toString()));

@@ -60,7 +60,7 @@ public final class Servers {
     }
 
     private static void shutDown(OttlaNode node) throws IOException, InterruptedException {
-        boolean testIsOver = node.lane.tearingDown || Thread.currentThread().getName().startsWith("kafka-cluster-test-kit");
+        boolean testIsOver = Thread.currentThread().getName().startsWith("kafka-cluster-test-kit");
         if (!testIsOver && node.settings.broker && node.settings.controller) {
             throw Lane.notApplicable("shutdown of half a combined node");
         }
