@@ -47,5 +47,20 @@ type ReceiveBuffer interface {
 	LimitReceiveBuffer(bytes int64)
 }
 
+// Resetter is a Conn that can end with a TCP reset.
+type Resetter interface {
+	// Reset is Close, but the peer reads ECONNRESET and not EOF.
+	Reset()
+}
+
+// Reset resets a Resetter, and closes any other connection.
+func Reset(c Conn) {
+	if r, ok := c.(Resetter); ok {
+		r.Reset()
+		return
+	}
+	c.Close()
+}
+
 // LengthPrefixBytes is the size of the length in front of each frame.
 const LengthPrefixBytes = 4

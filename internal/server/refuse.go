@@ -3,6 +3,7 @@ package server
 import (
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -15,7 +16,8 @@ type refusal struct {
 // a request for which filter returns true. A nil filter ends the refusals and closes nothing.
 //
 // A closed connection is the one signal that ends a request whose handler hangs, and that makes
-// clients of every version turn to another broker.
+// clients of every version turn to another broker. It must be a reset: franz-go takes an EOF before a
+// connection's first response for missing SASL, and fails its records without a retry.
 func (s *Server) Refuse(filter func(protocol.Request) bool) {
 	if filter == nil {
 		s.refusal.filter.Store(nil)
@@ -32,7 +34,7 @@ func (s *Server) Refuse(filter func(protocol.Request) bool) {
 	s.mu.Unlock()
 	sortByID(conns)
 	for _, conn := range conns {
-		s.env.Go("close connection", conn.socket.Close) // it waits for a write that reads from a hung disk
+		s.env.Go("close connection", func() { env.Reset(conn.socket) }) // it waits for a write that reads from a hung disk
 	}
 }
 
@@ -49,6 +51,6 @@ func (conn *connection) refuses(x exchange) bool {
 	conn.mu.Lock()
 	conn.closing = true
 	conn.mu.Unlock()
-	conn.socket.Close()
+	env.Reset(conn.socket)
 	return true
 }

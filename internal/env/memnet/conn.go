@@ -36,6 +36,7 @@ type stream struct {
 	changed        sync.Cond
 	unread         bytes.Buffer
 	reader, writer end
+	endsWithReset  bool
 }
 
 // end is the state of a stream's reader or writer.
@@ -89,6 +90,8 @@ func (c *conn) Read(p []byte) (int, error) {
 		case s.unread.Len() > 0 || len(p) == 0:
 			s.changed.Broadcast()
 			return s.unread.Read(p)
+		case s.writer.closed && s.endsWithReset:
+			return 0, c.opError("read", os.NewSyscallError("read", syscall.ECONNRESET))
 		case s.writer.closed:
 			return 0, io.EOF
 		}
@@ -117,6 +120,12 @@ func (c *conn) Write(p []byte) (int, error) {
 
 func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
+}
+
+// SetLinger with 0 seconds makes the peer read ECONNRESET in place of io.EOF, as on TCP.
+func (c *conn) SetLinger(seconds int) error {
+	c.out.update(func() { c.out.endsWithReset = seconds == 0 })
+	return nil
 }
 
 // Close lets the peer read what has been written, and then io.EOF.

@@ -45,3 +45,13 @@ func TestListenerLifecycle(t *testing.T) {
 		}
 	}
 }
+
+func TestCloseWithoutLingerResets(t *testing.T) {
+	client, server := newPair(loopback(1), loopback(2))
+	if err := errors.Join(server.SetLinger(0), server.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the peer read %v", err)
+	}
+}

@@ -23,3 +23,9 @@ func (k *conn) Arrived() int64 { return k.Conn.(env.ReceiveBuffer).Arrived() }
 
 // LimitReceiveBuffer implements env.ReceiveBuffer for accepted connections.
 func (k *conn) LimitReceiveBuffer(bytes int64) { k.Conn.(env.ReceiveBuffer).LimitReceiveBuffer(bytes) }
+
+// Reset implements env.Resetter.
+func (k *conn) Reset() {
+	env.Reset(k.Conn)
+	k.Close()
+}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"syscall"
 	"testing"
 
@@ -31,5 +33,19 @@ func TestResetOnCloseResetsTheConnection(t *testing.T) {
 			t.Errorf("with ResetOnClose=%t the peer reads %v, want %v", reset, err, want)
 		}
 		_ = peer.Close()
+	}
+}
+
+func TestResetSendsNoCloseNotify(t *testing.T) {
+	web := httptest.NewTLSServer(nil) // for its certificate
+	web.Close()
+	e, server, client := New(Options{}), newEcho(), collect{newEcho()}
+	l := listen(t, e, env.ListenOptions{TLS: web.TLS}, server)
+	c := e.Net().Dial(l.Addr(), env.DialOptions{TLS: web.Client().Transport.(*http.Transport).TLSClientConfig}, client)
+	c.Send(env.Outgoing{Parts: []env.Part{{Bytes: []byte("x")}}})
+	<-client.got
+	env.Reset(c)
+	if err := <-server.closed; !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the peer's connection ended with %v", err)
 	}
 }

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+func TestFranzGoRetriesARefusedFirstRequest(t *testing.T) {
+	s, addr, held, _ := testServer(t, Options{})
+	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	go func() {
+		<-held.came
+		s.Refuse(func(req protocol.Request) bool { return req.APIKey() == protocol.KeyMetadata })
+	}()
+	for _, when := range []string{"in flight", "sent later"} {
+		_, err := client.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrMetadataRequest())
+		if !kgo.IsRetryableBrokerErr(err) {
+			t.Errorf("a request %s ended with %v", when, err)
+		}
+	}
+}
