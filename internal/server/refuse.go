@@ -16,8 +16,7 @@ type refusal struct {
 // a request for which filter returns true. A nil filter ends the refusals and closes nothing.
 //
 // A closed connection is the one signal that ends a request whose handler hangs, and that makes
-// clients of every version turn to another broker. It must be a reset: franz-go takes an EOF before a
-// connection's first response for missing SASL, and fails its records without a retry.
+// clients of every version turn to another broker.
 func (s *Server) Refuse(filter func(protocol.Request) bool) {
 	if filter == nil {
 		s.refusal.filter.Store(nil)
@@ -34,7 +33,7 @@ func (s *Server) Refuse(filter func(protocol.Request) bool) {
 	s.mu.Unlock()
 	sortByID(conns)
 	for _, conn := range conns {
-		s.env.Go("close connection", func() { env.Reset(conn.socket) }) // it waits for a write that reads from a hung disk
+		s.env.Go("close connection", conn.turnAway) // it waits for a write that reads from a hung disk
 	}
 }
 
@@ -51,6 +50,18 @@ func (conn *connection) refuses(x exchange) bool {
 	conn.mu.Lock()
 	conn.closing = true
 	conn.mu.Unlock()
-	env.Reset(conn.socket)
+	conn.turnAway()
 	return true
+}
+
+// turnAway ends the connection in the way that makes its client retry. The libraries disagree: franz-go, which
+// Ottla's tools use too, takes an EOF before a connection's first response for missing SASL, and fails its
+// records. sarama's admin client looks for a new coordinator only after an EOF.
+func (conn *connection) turnAway() {
+	switch conn.software().Name {
+	case "kgo", "ottla":
+		env.Reset(conn.socket)
+	default:
+		conn.socket.Close()
+	}
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"io"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,5 +27,15 @@ func TestFranzGoRetriesARefusedFirstRequest(t *testing.T) {
 		if !kgo.IsRetryableBrokerErr(err) {
 			t.Errorf("a request %s ended with %v", when, err)
 		}
+	}
+}
+
+func TestOtherRefusedClientsReadEOF(t *testing.T) {
+	s, addr, _, _ := testServer(t, Options{})
+	s.Refuse(func(protocol.Request) bool { return true })
+	client := dial(t, addr)
+	client.send(reqFrame(protocol.NewMetadataRequest(), 12, 1, "sarama"))
+	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("the client read %v", err)
 	}
 }
