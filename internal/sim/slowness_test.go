@@ -23,11 +23,9 @@ func TestSlownessSeeds(t *testing.T) {
 	step := number(t, "OTTLA_SIM_STEP", 1)
 	for seed := first; seed < first+n*step; seed += step {
 		plan := drawSlownessPlan(uint64(seed))
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { // its end frees the cluster's memory
-			if err := plan.check(t); err != nil {
-				t.Errorf("seed %d: %v\nplan: %+v", seed, err, plan)
-			}
-		})
+		if err := plan.check(t); err != nil {
+			t.Errorf("seed %d: %v\nplan: %+v", seed, err, plan)
+		}
 		if t.Failed() && number(t, "OTTLA_SIM_KEEP_GOING", 0) == 0 {
 			return
 		}
