@@ -33,7 +33,7 @@ func (s *Server) Refuse(filter func(protocol.Request) bool) {
 	s.mu.Unlock()
 	sortByID(conns)
 	for _, conn := range conns {
-		s.env.Go("close connection", conn.turnAway) // it waits for a write that reads from a hung disk
+		s.env.Go("close connection", conn.disconnect) // it waits for a write that reads from a hung disk
 	}
 }
 
@@ -50,14 +50,14 @@ func (conn *connection) refuses(x exchange) bool {
 	conn.mu.Lock()
 	conn.closing = true
 	conn.mu.Unlock()
-	conn.turnAway()
+	conn.disconnect()
 	return true
 }
 
-// turnAway ends the connection in the way that makes its client retry. The libraries disagree: franz-go, which
+// disconnect ends the connection in the way that makes its client retry. The libraries disagree: franz-go, which
 // Ottla's tools use too, takes an EOF before a connection's first response for missing SASL, and fails its
 // records. sarama's admin client looks for a new coordinator only after an EOF.
-func (conn *connection) turnAway() {
+func (conn *connection) disconnect() {
 	switch conn.software().Name {
 	case "kgo", "ottla":
 		env.Reset(conn.socket)
