@@ -33,7 +33,7 @@ type offsets struct {
 	openProducers map[string]map[int64]struct{} // by group: the producers with pending offsets
 
 	// These sum up committed, so that neither a topic's deletion nor the budget has to visit it.
-	countByTopic   map[string]int
+	groupsByTopic  map[string]map[string]int // topic → group → number of offsets
 	committedBytes int
 }
 
@@ -42,7 +42,7 @@ func newOffsets() offsets {
 		committed:     make(groupOffsets),
 		pending:       make(map[int64]groupOffsets),
 		openProducers: make(map[string]map[int64]struct{}),
-		countByTopic:  make(map[string]int),
+		groupsByTopic: make(map[string]map[string]int),
 	}
 }
 
@@ -52,7 +52,10 @@ func (o *offsets) putCommitted(group, topic string, partition int32, v offset) {
 		o.committedBytes -= sizeOfOffset(topic, old)
 		return
 	}
-	o.countByTopic[topic]++
+	if o.groupsByTopic[topic] == nil {
+		o.groupsByTopic[topic] = make(map[string]int)
+	}
+	o.groupsByTopic[topic][group]++
 	if o.committed[group].count() == 1 {
 		o.committedBytes += len(group)
 	}
@@ -68,19 +71,20 @@ func (o *offsets) removeCommitted(group, topic string, partition int32) {
 	if o.committed[group] == nil {
 		o.committedBytes -= len(group)
 	}
-	o.countByTopic[topic]--
-	if o.countByTopic[topic] == 0 {
-		delete(o.countByTopic, topic)
+	groups := o.groupsByTopic[topic]
+	groups[group]--
+	if groups[group] == 0 {
+		delete(groups, group)
+	}
+	if len(groups) == 0 {
+		delete(o.groupsByTopic, topic)
 	}
 }
 
 // groupsOf lists the groups with a committed or pending offset for one of the topics, sorted.
 func (o *offsets) groupsOf(topics map[string]uuid.UUID) (groups []string) {
 	for name := range topics {
-		if o.countByTopic[name] > 0 {
-			groups = o.committed.withTopics(topics)
-			break
-		}
+		groups = slices.AppendSeq(groups, maps.Keys(o.groupsByTopic[name]))
 	}
 	for _, pending := range o.pending {
 		groups = append(groups, pending.withTopics(topics)...)

@@ -3,9 +3,11 @@ package group
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 func TestUnrelatedOffsetsCostNoAllocations(t *testing.T) {
@@ -29,8 +31,8 @@ func TestUnrelatedOffsetsCostNoAllocations(t *testing.T) {
 				t.Errorf("%s takes %v allocations beside 500 other groups", name, allocations)
 			}
 		}
-		if !maps.Equal(s.offsets.countByTopic, map[string]int{"t": 5000}) {
-			t.Errorf("the remaining offsets are %v", s.offsets.countByTopic)
+		if byTopic := s.offsets.groupsByTopic; len(byTopic) != 1 || len(byTopic["t"]) != 500 {
+			t.Errorf("the remaining offsets are %v", byTopic)
 		}
 		if _, transient := s.Bytes(); transient {
 			t.Error("a shard without members would be measured again and again")
@@ -38,15 +40,28 @@ func TestUnrelatedOffsetsCostNoAllocations(t *testing.T) {
 	})
 }
 
+func TestFindingATopicsGroupsVisitsNoOthers(t *testing.T) {
+	o := newOffsets()
+	o.putCommitted("reader", "deleted", 0, offset{})
+	o.putCommitted("other", "kept", 0, offset{})
+	o.committed["other"] = nil // a visit would panic
+	if groups := o.groupsOf(map[string]uuid.UUID{"deleted": {}}); !slices.Equal(groups, []string{"reader"}) {
+		t.Errorf("the groups are %v", groups)
+	}
+}
+
 // checkTotals compares the running totals with the offsets. Each dump of a shard calls it.
 func (o *offsets) checkTotals() {
-	counts := map[string]int{}
-	for _, t := range o.committed {
+	counts := map[string]map[string]int{}
+	for group, t := range o.committed {
 		for _, e := range t.entries {
-			counts[e.key.topic]++
+			if counts[e.key.topic] == nil {
+				counts[e.key.topic] = map[string]int{}
+			}
+			counts[e.key.topic][group]++
 		}
 	}
-	if bytes := o.committed.bytes(); bytes != o.committedBytes || !maps.Equal(counts, o.countByTopic) {
-		panic(fmt.Sprintf("the totals are %d bytes and %v, want %d and %v", o.committedBytes, o.countByTopic, bytes, counts))
+	if bytes := o.committed.bytes(); bytes != o.committedBytes || !maps.EqualFunc(counts, o.groupsByTopic, maps.Equal) {
+		panic(fmt.Sprintf("the totals are %d bytes and %v, want %d and %v", o.committedBytes, o.groupsByTopic, bytes, counts))
 	}
 }
