@@ -99,11 +99,8 @@ func (i *Inspector) replicas(_ context.Context, of Range) (map[int32]*Replica, e
 }
 
 func producers(log replica.Log) []replica.Producer {
-	all := log.Producers()
-	slices.SortFunc(all, func(a, b replica.Producer) int { // as unsigned, -1 sorts last
-		return cmp.Or(cmp.Compare(uint64(a.TxnStart), uint64(b.TxnStart)), cmp.Compare(b.LastTimestamp, a.LastTimestamp))
-	})
-	return slices.Clone(all[:min(len(all), maxProducers)])
+	all := slices.Concat(log.OpenTransactions(), log.LatestProducers(maxProducers))
+	return all[:min(len(all), maxProducers)]
 }
 
 // epochs walks back through the leader epoch cache: an epoch starts where the one before it ends.
@@ -141,7 +138,7 @@ func (i *Inspector) held(_ context.Context, v Viewer) (all []HeldPartition, _ er
 	all = firstPage(all)
 	for k, h := range all {
 		if _, log := i.replica(h.Topic, h.Partition); log != nil {
-			if list := producers(log); len(list) > 0 {
+			if list := log.OpenTransactions(); len(list) > 0 {
 				all[k].Producer = list[0]
 			}
 		}

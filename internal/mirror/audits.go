@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -136,7 +135,7 @@ func (m *mirror) startAudits() {
 			if log := p.replica.Log(); err == nil && log == nil {
 				err = errors.New("it is offline")
 			} else if err == nil {
-				err = a.readLocal(reader, slices.DeleteFunc(log.Producers(), func(p replica.Producer) bool { return p.TxnStart < 0 }))
+				err = a.readLocal(reader, log.OpenTransactions())
 			}
 			m.s.queue.Post("mirrored keys read", func() {
 				switch {

@@ -29,10 +29,8 @@ func localProducerID(id int64) int64 {
 func returningProducerIDs(log replica.Log) func(int64) int64 {
 	open := sync.OnceValue(func() map[int64]bool {
 		ids := map[int64]bool{}
-		for _, producer := range log.Producers() {
-			if producer.TxnStart >= 0 {
-				ids[producer.ID] = true
-			}
+		for _, producer := range log.OpenTransactions() {
+			ids[producer.ID] = true
 		}
 		return ids
 	})

@@ -153,10 +153,8 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 			if leader, epoch := p.Leadership(); leader == s.Config.NodeID {
 				tail.LeaderEpoch = epoch
 			}
-			for _, producer := range log.Producers() {
-				if producer.TxnStart >= 0 {
-					tail.Open = append(tail.Open, api.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
-				}
+			for _, producer := range log.OpenTransactions() {
+				tail.Open = append(tail.Open, api.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
 			}
 			tail.LacksStart = origin.Retained < min(tail.Start, tail.Common)
 			from := min(tail.Common, origin.FirstOpen)

@@ -463,8 +463,8 @@ func (p *partition) openTransactions(log replica.Log) (open []replica.Producer) 
 	} else if isCut && p.topic.Phase != ledger.Promoted {
 		copiedTo = log.EndOffset()
 	}
-	for _, producer := range log.Producers() {
-		if producer.TxnStart >= 0 && (producer.ID >= replica.FirstMirroredProducerID || producer.TxnStart < copiedTo) {
+	for _, producer := range log.OpenTransactions() {
+		if producer.ID >= replica.FirstMirroredProducerID || producer.TxnStart < copiedTo {
 			open = append(open, producer)
 		}
 	}

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -73,7 +71,7 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 	if err := inheritCompactedTo(log, notice.CompactedTo); err != nil || end >= notice.GapsTo {
 		return "", err
 	}
-	if isEmpty && slices.ContainsFunc(log.Producers(), func(p Producer) bool { return p.TxnStart >= 0 }) {
+	if isEmpty && len(log.OpenTransactions()) > 0 {
 		// All records have been deleted, but a transaction is still open, and its marker may be gone.
 		if err := log.TruncateFullyAndStartAt(end); err != nil {
 			return "", err
@@ -93,10 +91,8 @@ func (p *Partition) continueCopy(log Log, markersMayBeGone bool) (truncated bool
 		keepTo = offset
 	}
 	if markersMayBeGone {
-		for _, producer := range log.Producers() {
-			if producer.TxnStart >= 0 {
-				keepTo = min(keepTo, producer.TxnStart)
-			}
+		for _, producer := range log.OpenTransactions() {
+			keepTo = min(keepTo, producer.TxnStart)
 		}
 	}
 	if keepTo >= end {

@@ -36,7 +36,7 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) 
 	var lacking LackingKeys
 	firstInGap := map[int64]int64{} // by the offset at which the gap ends
 	missedFrom, missedTo := l.EndOffset(), copied.CompactionHistory().RemovedTo
-	for _, t := range l.openTransactions() {
+	for _, t := range l.openAsAborted() {
 		missedFrom = min(missedFrom, t.First)
 	}
 	var surviving int64 // the copy's records between those offsets
@@ -73,12 +73,10 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) 
 	return lacking, nil
 }
 
-// openTransactions returns the log's open transactions, as if they were aborted.
-func (l *Log) openTransactions() (open []compaction.AbortedTxn) {
-	for _, p := range l.Producers() {
-		if p.TxnStart >= 0 {
-			open = append(open, compaction.AbortedTxn{ProducerID: p.ID, First: p.TxnStart, Last: math.MaxInt64})
-		}
+// openAsAborted returns the log's open transactions, as if they were aborted.
+func (l *Log) openAsAborted() (open []compaction.AbortedTxn) {
+	for _, p := range l.OpenTransactions() {
+		open = append(open, compaction.AbortedTxn{ProducerID: p.ID, First: p.TxnStart, Last: math.MaxInt64})
 	}
 	return open
 }
@@ -112,7 +110,7 @@ var errComparisonStopped = errors.New("the comparison was stopped")
 // scan passes the round's records of a log to note, except those of aborted and open transactions.
 func (c *keyRound) scan(l *Log, note func(hash uint64, r *record.Record)) error {
 	const readBytes = 1 << 20
-	open := l.openTransactions()
+	open := l.openAsAborted()
 	for offset, end := l.StartOffset(), l.EndOffset(); offset < end; {
 		if c.stop() {
 			return errComparisonStopped

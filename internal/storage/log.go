@@ -375,8 +375,24 @@ func (l *Log) FlushEpochs() error {
 // Producers returns the log's idempotent producers, sorted by id.
 func (l *Log) Producers() []Producer {
 	l.mu.Lock()
+	all := l.producers.All()
+	l.mu.Unlock()
+	return producer.SortByID(all) // appends do not wait for this
+}
+
+// OpenTransactions returns the producers that have an open transaction, the oldest transaction
+// first. Its cost does not depend on the other producers.
+func (l *Log) OpenTransactions() []Producer {
+	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.producers.All()
+	return l.producers.InTransactions()
+}
+
+// LatestProducers returns up to count producers without an open transaction, from the latest write on.
+func (l *Log) LatestProducers(count int) []Producer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.producers.Latest(count)
 }
 
 // InTransaction reports whether a producer has an open transaction in the given epoch.

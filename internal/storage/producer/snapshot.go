@@ -79,11 +79,11 @@ func (s *State) LoadSnapshot(b []byte, nowMs int64) error {
 			}
 			s.Entries[e.ID] = e
 			if e.TxnStart >= 0 {
-				s.openTxnStarts = append(s.openTxnStarts, e.TxnStart)
+				s.openTxns = append(s.openTxns, e)
 			}
 		}
 	}
-	slices.Sort(s.openTxnStarts)
+	slices.SortFunc(s.openTxns, func(a, b *Entry) int { return cmp.Compare(a.TxnStart, b.TxnStart) })
 	return nil
 }
 

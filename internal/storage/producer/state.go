@@ -20,16 +20,6 @@ const (
 	FromCoordinator
 )
 
-// Info describes an idempotent producer, for DescribeProducers.
-type Info struct {
-	ID               int64
-	Epoch            int16
-	LastSequence     int32
-	LastTimestamp    int64 // ms
-	CoordinatorEpoch int32
-	TxnStart         int64 // the first offset of the open transaction, or -1
-}
-
 // batchesKept is how many of a producer's latest batches are remembered to detect duplicates.
 const batchesKept = 5
 
@@ -103,8 +93,8 @@ type EndedTxn struct {
 type State struct {
 	Expiry  time.Duration
 	Entries map[int64]*Entry
-	// openTxnStarts holds the first offsets of the open transactions, in ascending order.
-	openTxnStarts []int64
+	// openTxns holds the entries with an open transaction, in the order of their first offsets.
+	openTxns []*Entry
 	// Ended holds the transactions whose markers are in the log but not yet below the high
 	// watermark, in the order of their markers.
 	Ended []EndedTxn
@@ -247,7 +237,7 @@ func (s *State) Update(b record.Batch, marker *record.EndTxn) {
 		e.add(Batch{b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(), b.MaxTimestamp()})
 		if b.IsTransactional() && e.TxnStart < 0 {
 			e.TxnStart = b.BaseOffset()
-			s.openTxnStarts = append(s.openTxnStarts, e.TxnStart)
+			s.openTxns = append(s.openTxns, e)
 		}
 	}
 	e.lastTimestamp = b.MaxTimestamp()
@@ -266,8 +256,8 @@ func (s *State) endTxn(e *Entry, b record.Batch, m record.EndTxn) {
 
 // closeTxn removes a producer's transaction from the open ones.
 func (s *State) closeTxn(e *Entry) {
-	if i := slices.Index(s.openTxnStarts, e.TxnStart); i >= 0 {
-		s.openTxnStarts = slices.Delete(s.openTxnStarts, i, i+1)
+	if i := slices.Index(s.openTxns, e); i >= 0 {
+		s.openTxns = slices.Delete(s.openTxns, i, i+1)
 	}
 	e.TxnStart = -1
 }
@@ -275,8 +265,8 @@ func (s *State) closeTxn(e *Entry) {
 // StableAfter returns the last stable offset just after the marker of t. t must be the transaction
 // that has ended most recently.
 func (s *State) StableAfter(t EndedTxn) int64 {
-	if len(s.openTxnStarts) > 0 {
-		return s.openTxnStarts[0]
+	if len(s.openTxns) > 0 {
+		return s.openTxns[0].TxnStart
 	}
 	return t.Marker + 1
 }
@@ -285,8 +275,8 @@ func (s *State) StableAfter(t EndedTxn) int64 {
 // is not committed yet, and false if there is none.
 func (s *State) FirstUndecided() (int64, bool) {
 	first := int64(math.MaxInt64)
-	if len(s.openTxnStarts) > 0 {
-		first = s.openTxnStarts[0]
+	if len(s.openTxns) > 0 {
+		first = s.openTxns[0].TxnStart
 	}
 	for _, t := range s.Ended {
 		first = min(first, t.FirstOffset)
@@ -297,16 +287,6 @@ func (s *State) FirstUndecided() (int64, bool) {
 // OnHighWatermark drops the ended transactions whose markers are now committed.
 func (s *State) OnHighWatermark(hw int64) {
 	s.Ended = slices.DeleteFunc(s.Ended, func(t EndedTxn) bool { return t.Marker < hw })
-}
-
-// All returns the producers, sorted by id.
-func (s *State) All() []Info {
-	out := make([]Info, 0, len(s.Entries))
-	for _, e := range s.Entries {
-		out = append(out, Info{e.ID, e.Epoch, e.LastSequence(), e.lastTimestamp, e.CoordinatorEpoch, e.TxnStart})
-	}
-	slices.SortFunc(out, func(a, b Info) int { return cmp.Compare(a.ID, b.ID) })
-	return out
 }
 
 // Expire drops the producers that have been idle for Expiry and have no open transaction.
@@ -329,7 +309,7 @@ func (s *State) expired(e *Entry, nowMs int64) bool {
 // Reset drops all state.
 func (s *State) Reset() {
 	s.uncharge()
-	s.Entries, s.openTxnStarts, s.Ended, s.verifying = nil, nil, nil, nil
+	s.Entries, s.openTxns, s.Ended, s.verifying = nil, nil, nil, nil
 }
 
 // MarkerOf returns the transaction marker in a control batch, or nil for any other batch.

@@ -300,9 +300,10 @@ func TestProducersAgainstList(t *testing.T) {
 
 func compareProducers(t *testing.T, where string, p *State, n *naive) {
 	t.Helper()
-	if got, want := p.All(), n.all(); !reflect.DeepEqual(got, want) {
+	if got, want := SortByID(p.All()), n.all(); !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s: producers\n got %+v\nwant %+v", where, got, want)
 	}
+	compareSelections(t, where, p, n.all())
 	first, ok := p.FirstUndecided()
 	wantFirst, wantOK := n.undecided()
 	if first != wantFirst || ok != wantOK {
@@ -375,7 +376,7 @@ func TestProducersExpire(t *testing.T) {
 	p.Update(produced{id: 3, time: 105, offset: 2}.batch(t), nil)
 	snapshot := p.EncodeSnapshot()
 	ids := func(p *State) (out []int64) {
-		for _, e := range p.All() {
+		for _, e := range SortByID(p.All()) {
 			out = append(out, e.ID)
 		}
 		return out
