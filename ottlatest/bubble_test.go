@@ -180,3 +180,15 @@ func TestBubbleStartsWithoutDelay(t *testing.T) {
 		}
 	})
 }
+
+func TestBubbleStartEndsTheFaultsOfAStoppedNode(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		for _, name := range []string{"Freeze", "HangDisk"} {
+			c.Node(1).Kill()
+			nodeFaults[name].begin(c.Node(1))
+			c.Node(1).Start()
+			c.Produce("orders", ottlatest.Record{Value: []byte(name)})
+		}
+		wantValues(t, c.Records("orders"), "Freeze", "HangDisk")
+	})
+}

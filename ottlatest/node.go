@@ -37,6 +37,8 @@ type nodeState struct {
 func (n *Node) newEnv(o real.Options) env.Env {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.frozen = false // Freeze and HangDisk may have been called on the stopped node
+	n.badDisk = false
 	n.life = process.New(o, process.Options{
 		NoFsync:   n.c.memory != nil,
 		InBubble:  n.c.inBubble,
