@@ -192,3 +192,22 @@ func TestBubbleStartEndsTheFaultsOfAStoppedNode(t *testing.T) {
 		wantValues(t, c.Records("orders"), "Freeze", "HangDisk")
 	})
 }
+
+// The controller has not fenced the broker yet, so it would place replicas there.
+func TestBubbleNewTopicAvoidsUnresponsiveBrokers(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"Kill", "Freeze", "CutOff", "HangDisk"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+				nodeFaults[name].begin(c.Node(2))
+				c.CreateTopic("refunds", 4)
+				for partition, leader := range []int32{1, 3, 1, 3} {
+					c.AwaitISR("refunds", partition, c.Node(1), c.Node(3))
+					if got := c.Leader("refunds", partition).ID(); got != leader {
+						t.Errorf("broker %d leads partition %d, want %d", got, partition, leader)
+					}
+				}
+			}, ottlatest.Brokers(3))
+		})
+	}
+}

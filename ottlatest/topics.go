@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// CreateTopic creates a topic with up to three replicas. It returns when all responsive brokers know
-// the topic, its replicas are in sync, and its leaders serve requests.
+// CreateTopic creates a topic with up to three replicas on responsive brokers. It returns when all
+// of those know the topic, its replicas are in sync, and its leaders serve requests.
 func (c *Cluster) CreateTopic(name string, partitions int) {
 	c.t.Helper()
 	c.CreateTopicWith(name, partitions, nil)
@@ -47,6 +47,12 @@ func (k *client) requestTopic(brokers []*Node, t topic) error {
 	wanted := protocol.CreateTopicsRequestCreatableTopic{
 		Name: t.name, NumPartitions: int32(t.partitions), ReplicationFactor: int16(min(3, len(brokers))),
 	}
+	if len(brokers) < len(k.c.Brokers()) && t.partitions > 0 {
+		// The controller would also use the brokers that it has not fenced yet.
+		wanted.Assignments = assignReplicas(brokers, t.partitions, int(wanted.ReplicationFactor))
+		wanted.NumPartitions = -1
+		wanted.ReplicationFactor = -1
+	}
 	for key, value := range t.settings {
 		wanted.Configs = append(wanted.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})
 	}
@@ -57,6 +63,18 @@ func (k *client) requestTopic(brokers []*Node, t topic) error {
 		return err
 	}
 	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+}
+
+// assignReplicas places the replicas of a new topic round-robin.
+func assignReplicas(brokers []*Node, partitions, replicas int) []protocol.CreateTopicsRequestCreatableReplicaAssignment {
+	assignments := make([]protocol.CreateTopicsRequestCreatableReplicaAssignment, partitions)
+	for p := range assignments {
+		assignments[p].PartitionIndex = int32(p)
+		for r := range replicas {
+			assignments[p].BrokerIds = append(assignments[p].BrokerIds, brokers[(p+r)%len(brokers)].ID())
+		}
+	}
+	return assignments
 }
 
 // checkUsable returns why clients cannot use a new topic through a broker yet, or nil.
