@@ -20,6 +20,7 @@ var versions = map[int16]int16{
 	protocol.KeyCreateTopics:          7,
 	protocol.KeyDescribeAcls:          3,
 	protocol.KeyDescribeGroups:        6,
+	protocol.KeyDescribeTransactions:  0,
 	protocol.KeyFetch:                 12,
 	protocol.KeyFindCoordinator:       3,
 	protocol.KeyInitProducerId:        4,

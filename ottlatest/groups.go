@@ -35,7 +35,7 @@ func (c *Cluster) AwaitGroupStable(group string, members int) {
 func (c *Cluster) AwaitConsumed(group, topic string) {
 	c.t.Helper()
 	operation := fmt.Sprintf("wait until group %s has consumed %s", group, topic)
-	c.awaitMarkers(operation)
+	c.awaitMarkers(operation, topic)
 	c.awaitReplication(topic)
 	c.await(operation, func(k *client) error {
 		lagErr := k.checkConsumed(group, topic)

@@ -80,6 +80,32 @@ func TestBubbleReadsFollowTransactions(t *testing.T) {
 	}, ottlatest.Brokers(3))
 }
 
+func TestBubbleReadsIgnoreTheMarkersOfOtherTopics(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		c.CreateTopicWith("refunds", 1, map[string]string{"min.insync.replicas": "3"})
+		client := connect(t, c, kgo.TransactionalID("till"))
+		must(t, client.BeginTransaction())
+		produce(t, client, "a")
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "refunds"}).FirstErr())
+		others(c, c.Leader("refunds", 0))[0].Stop()
+		must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+		wantValues(t, c.Records("orders"), "a")
+		wantFatal(t, "their markers are not written", func(t testing.TB) { c.For(t).Records("refunds") })
+	}, ottlatest.Brokers(3))
+}
+
+func TestBubbleReadsIgnoreAnIsolatedCoordinator(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		client := connect(t, c, kgo.TransactionalID("till"))
+		must(t, client.BeginTransaction())
+		produce(t, client, "a")
+		must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+		c.Node(1).CutOff(c.Node(2), c.Node(3), c.ActiveController())
+		time.Sleep(time.Minute)
+		wantValues(t, c.Records("orders"), "a")
+	}, ottlatest.Brokers(3))
+}
+
 func TestBubbleReadsFollowLeaderAcks(t *testing.T) {
 	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
 		client := connect(t, c, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())

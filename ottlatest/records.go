@@ -46,7 +46,7 @@ func (c *Cluster) AwaitRecords(topic string, n int) []Record {
 
 func (c *Cluster) awaitRecords(operation, topic string, n int) (records []Record) {
 	c.t.Helper()
-	c.awaitMarkers(operation)
+	c.awaitMarkers(operation, topic)
 	c.awaitReplication(topic)
 	c.await(operation, func(k *client) error {
 		partitions, err := k.partitions(topic)
@@ -79,13 +79,14 @@ func (k *client) shortageError(partitions []partition, count int) error {
 	return fmt.Errorf("the topic has %d committed records", count)
 }
 
-// awaitMarkers waits for the markers of the transactions that have already ended. A coordinator
-// responds to EndTxn before it writes them, so a read right after a commit could miss its records.
-func (c *Cluster) awaitMarkers(operation string) {
+// awaitMarkers waits until a topic has the markers of the transactions that have already ended. A
+// coordinator responds to EndTxn before it writes them, so a read right after a commit could miss
+// its records.
+func (c *Cluster) awaitMarkers(operation, topic string) {
 	c.t.Helper()
 	var pending []string
 	c.await(operation, func(k *client) error {
-		ending, err := k.endingTransactions()
+		ending, err := k.endingTransactions(topic)
 		if err != nil {
 			return err
 		}
@@ -100,28 +101,80 @@ func (c *Cluster) awaitMarkers(operation string) {
 	})
 }
 
-func (k *client) endingTransactions() (ids []string, _ error) {
-	brokers, err := k.c.responsiveBrokers()
+// endingStates are the states of a transaction that has ended, but may lack markers.
+var endingStates = []string{"PrepareCommit", "PrepareAbort"}
+
+// endingTransactions returns the ids of the ended transactions that lack a marker in a topic.
+func (k *client) endingTransactions(topic string) (ids []string, _ error) {
+	coordinators, err := k.transactionCoordinators()
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range brokers {
-		if n.image().Topics.ByName("__transaction_state") == nil {
-			continue
-		}
-		req := &protocol.ListTransactionsRequest{StateFilters: []string{"PrepareCommit", "PrepareAbort"}, DurationFilter: -1}
-		resp, err := send[*protocol.ListTransactionsResponse](k, n, req)
+	isTopic := func(d protocol.DescribeTransactionsResponseTopicData) bool { return d.Topic == topic }
+	for _, n := range coordinators {
+		transactions, err := k.describeEnding(n)
 		if err != nil {
 			return nil, err
 		}
-		if err := kerr.FromCode(resp.ErrorCode); err != nil {
-			return nil, fmt.Errorf("list the transactions of broker %d: %w", n.ID(), err)
-		}
-		for _, t := range resp.TransactionStates {
-			ids = append(ids, t.TransactionalId)
+		for _, t := range transactions {
+			if slices.Contains(endingStates, t.TransactionState) && slices.ContainsFunc(t.Topics, isTopic) {
+				ids = append(ids, t.TransactionalId)
+			}
 		}
 	}
 	return ids, nil
+}
+
+// transactionCoordinators returns the responsive leaders of the transaction log. A former leader that
+// is cut off from the controllers may refuse connections, or keep an outdated state.
+func (k *client) transactionCoordinators() (leaders []*Node, _ error) {
+	const transactionLog = "__transaction_state"
+	n, err := k.c.bestBroker()
+	if err != nil {
+		return nil, err
+	}
+	if n.image().Topics.ByName(transactionLog) == nil {
+		return nil, nil
+	}
+	partitions, err := k.partitionsAt(n, transactionLog)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range partitions {
+		if leader, err := k.leader(p); err == nil && !slices.Contains(leaders, leader) {
+			leaders = append(leaders, leader)
+		}
+	}
+	return leaders, nil
+}
+
+// describeEnding describes a coordinator's ending transactions, with the topics that lack a marker.
+func (k *client) describeEnding(n *Node) ([]protocol.DescribeTransactionsResponseTransactionState, error) {
+	list := &protocol.ListTransactionsRequest{StateFilters: endingStates, DurationFilter: -1}
+	listed, err := send[*protocol.ListTransactionsResponse](k, n, list)
+	if err != nil {
+		return nil, err
+	}
+	if err := kerr.FromCode(listed.ErrorCode); err != nil {
+		return nil, fmt.Errorf("list the transactions of broker %d: %w", n.ID(), err)
+	}
+	if len(listed.TransactionStates) == 0 {
+		return nil, nil
+	}
+	describe := protocol.NewDescribeTransactionsRequest()
+	for _, t := range listed.TransactionStates {
+		describe.TransactionalIds = append(describe.TransactionalIds, t.TransactionalId)
+	}
+	described, err := send[*protocol.DescribeTransactionsResponse](k, n, describe)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range described.TransactionStates {
+		if err := kerr.FromCode(t.ErrorCode); err != nil {
+			return nil, fmt.Errorf("describe transaction %s at broker %d: %w", t.TransactionalId, n.ID(), err)
+		}
+	}
+	return described.TransactionStates, nil
 }
 
 // read returns a partition's committed records from an offset on.
