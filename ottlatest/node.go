@@ -115,7 +115,8 @@ func (n *Node) isResponsive() bool {
 }
 
 // Start restarts a stopped or killed node with its data and address, and returns when it serves
-// requests. A killed broker may first have to wait for its previous session to expire.
+// requests. A killed broker may first have to wait for its previous session to expire. A broker
+// that is cut off from the controllers cannot register, so Start fails for it.
 func (n *Node) Start() {
 	n.c.t.Helper()
 	if err := n.c.within(n.n.Start); err != nil {

@@ -13,7 +13,8 @@ import (
 )
 
 // Produce writes records to an existing topic, and returns when all in-sync replicas have them. It
-// retries across a failover, and writes no duplicates.
+// retries across a failover, and writes no duplicates. It may need an active controller, which
+// allocates producer IDs.
 //
 // Each record goes to its Partition, which is 0 by default. Keys are not hashed, because clients
 // differ in how they do that.
