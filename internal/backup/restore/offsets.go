@@ -31,13 +31,17 @@ func GroupOffsets(t *task.Task, o Options, onGroup func(id string, offsets []Gro
 		return nil, err
 	}
 	offsets, err := r.planOffsets(m)
+	ids := slices.Sorted(maps.Keys(offsets))
+	if err == nil {
+		err = r.checkCoordinatorsOf(ids)
+	}
 	if err == nil {
 		err = r.checkMembers()
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range slices.Sorted(maps.Keys(offsets)) {
+	for _, id := range ids {
 		if !o.DryRun {
 			if err := r.commit(id, offsets[id]); err != nil {
 				return nil, fmt.Errorf("cannot set the offsets of group %q, which must have no members; the user needs Read on it and on its topics: %w", id, err)
@@ -96,10 +100,7 @@ func (r *run) planOffsets(m *source.Metadata) (map[string][]GroupOffset, error) 
 // commit retries while the group's coordinator is being created, is loading or is moving.
 func (r *run) commit(id string, offsets []GroupOffset) (refusal error) {
 	err := r.persist(func() error {
-		found, err := ask[*protocol.FindCoordinatorResponse](r.destination, &protocol.FindCoordinatorRequest{Key: id}, 3)
-		if err == nil {
-			err = kerr.FromCode(found.ErrorCode)
-		}
+		found, err := r.destination.findCoordinator(id)
 		if err != nil {
 			return err
 		}

@@ -210,7 +210,7 @@ func (r *run) prepare() error {
 	if err := cmp.Or(r.checkEarlierDamage(mirrors), r.checkNames(mirrors)); err != nil {
 		return err
 	}
-	for _, check := range []func() error{r.checkMembers, r.checkRights, func() error { return r.checkRecords(c) }} {
+	for _, check := range []func() error{r.checkCoordinators, r.checkMembers, r.checkRights, func() error { return r.checkRecords(c) }} {
 		if err := check(); err != nil {
 			return err
 		}

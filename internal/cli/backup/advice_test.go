@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/ottlatest"
 )
 
 // These tests do what a message advises, and check that the problem is gone.
@@ -115,6 +116,51 @@ func TestRestoreNamesAMinISRThatTheRunningBrokersCannotMeet(t *testing.T) {
 	lower := s.advice(s.run(line+" --dry-run", 0), `(ottla configs .*=2)`)
 	s.runUntil(line, topicsLine+"--list", "copy")
 	s.run(lower+atCluster+"\n"+line, 0, "Restored 1 topics")
+}
+
+func TestRestoreRefusesGroupsWhileACoordinatorIsDown(t *testing.T) {
+	s, second := newSiteOfTwo(t)
+	s.backUp()
+	second.Stop()
+	s.eventually(topicsLine+"--describe --topic __consumer_offsets", "Leader: none")
+	line := restoreLine + "--rename orders=copy --timeout 20s "
+	s.run(line+"--groups .* --dry-run", 1, "has no leader", "--groups ''")
+	later := s.advice(s.run(line+"--groups .*", 1, "has no leader"), `the command with (--offsets-only --at \S+)`)
+	s.run(line+"--groups .* --accept offsets --dry-run", 0)
+	s.run(line+"--groups=", 0, "Restored 1 topics")
+
+	line += later + " --groups "
+	s.run(line+".* --dry-run", 1, "has no coordinator")
+	refused := s.advice(s.run(line+".*", 1), `group "(.)" has no coordinator`)
+	s.run(line+"[^"+refused+"]", 0, "Set the offsets of 1 groups")
+	second.Start()
+	s.eventually(line+".*", "Set the offsets of 2 groups")
+}
+
+func TestRestoreRefusesGroupsIfTheOffsetsTopicCannotBeCreated(t *testing.T) {
+	s := newSite(t)
+	s.backUp()
+	for factor, want := range map[string]string{"2": "The checks pass", "3": "2 brokers are too few"} {
+		fresh := ottlatest.Start(t, ottlatest.Brokers(2), ottlatest.Controllers(1), ottlatest.Setting("offsets.topic.replication.factor", factor))
+		fresh.Brokers()[1].Stop() // a fenced broker can get replicas
+		at := " --bootstrap-server " + fresh.Brokers()[0].Addr()
+		s.eventually("ottla backup restore --dry-run --store s3://backups/prod"+at, want)
+		if out := s.run("ottla topics --list"+at, 0); strings.Contains(out, "__consumer_offsets") {
+			t.Error("the dry run has created __consumer_offsets")
+		}
+	}
+}
+
+func TestRestoreNamesACoordinatorThatCannotCommit(t *testing.T) {
+	s, third := newSiteOfThree(t)
+	third.Stop()
+	line := restoreLine + "--rename orders=copy --groups .* --dry-run"
+	const warning = "has fewer in-sync replicas than"
+	if strings.Contains(s.run(line, 0), warning) {
+		t.Error("two replicas are enough")
+	}
+	s.run("ottla configs --alter --topic __consumer_offsets --add-config min.insync.replicas=3"+atCluster, 0)
+	s.eventually(line, warning)
 }
 
 func TestListKeepsItsColumns(t *testing.T) {

@@ -111,6 +111,7 @@ func TestGroupsWithoutACoordinatorDoNotPassForAbsent(t *testing.T) {
 	s.runUntil(runLine+" --once", listLine, "has no leader, so no broker lists its groups")
 	s.run(runLine+" --once --groups= --store file://"+filepath.ToSlash(t.TempDir()), 0)
 	second.Start()
+	s.eventually(topicsLine+"--describe --topic __consumer_offsets --unavailable-partitions", "^$")
 	line := restoreLine + "--rename orders=copy --dry-run"
 	s.run(line+" --groups .*", 1, "outdated or no offsets for some groups")
 	s.run(line+" --groups=", 0, "Groups: 0.")
