@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/cut"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // A checkpoint copies for one interval, within these bounds, and is then stored with what it has.
@@ -148,28 +149,57 @@ func (r *round) setback() error {
 	return nil
 }
 
-// logChanges logs what the checkpoint has or lacks, unlike the one before it.
+// logChanges logs what the checkpoint has or lacks, unlike the one before it. A leader or a
+// coordinator that moves can spoil one checkpoint, so only the second in a row gets a warning.
+// A process's first checkpoint gets one at once, because the cause may be a wrong setting.
 func (r *round) logChanges(previous *archive.Checkpoint) {
-	var lacking, caughtUp []*topic
+	r.logTopics()
+	r.logSections(previous)
+}
+
+func (r *round) logTopics() {
+	var begun, lasting, caughtUp []*topic
 	for _, t := range r.topics {
-		if wasWhole := t.previous != nil && t.previous.Lacks == ""; t.err != nil && (wasWhole || t.previous == nil || r.status.Checkpoints == 0) {
-			lacking = append(lacking, t)
-		} else if t.err == nil && !wasWhole {
+		switch wasWhole := t.previous != nil && t.previous.Lacks == ""; {
+		case t.err == nil && wasWhole:
+		case t.err == nil:
 			caughtUp = append(caughtUp, t)
+		case r.status.Checkpoints == 0, r.newlyIncomplete[t.ID]:
+			lasting = append(lasting, t)
+		case wasWhole, t.previous == nil:
+			begun = append(begun, t)
 		}
 	}
-	if len(lacking) > 0 {
+	r.newlyIncomplete = map[uuid.UUID]bool{}
+	for _, t := range begun {
+		r.newlyIncomplete[t.ID] = true
+	}
+	if len(begun) > 0 {
+		r.logger.Info("The checkpoint lacks a part of some topics; the next one tries again",
+			"checkpoint", r.checkpoint.Number, "topics", len(begun), "first", begun[0].name, "cause", begun[0].err)
+	}
+	if len(lasting) > 0 {
 		r.logger.Warn("The checkpoint lacks a part of some topics; ottla backup list names them all",
-			"checkpoint", r.checkpoint.Number, "topics", len(lacking), "first", lacking[0].name, "cause", lacking[0].err)
+			"checkpoint", r.checkpoint.Number, "topics", len(lasting), "first", lasting[0].name, "cause", lasting[0].err)
 	}
 	if len(caughtUp) > 0 {
 		r.logger.Info("Topics can be restored from this checkpoint on", "checkpoint", r.checkpoint.Number,
 			"checkpointTime", archive.FormatTime(r.checkpoint.TimeMs), "topics", len(caughtUp), "first", caughtUp[0].name)
 	}
+}
+
+func (r *round) logSections(previous *archive.Checkpoint) {
+	var begun []archive.Section
 	for _, section := range slices.Sorted(maps.Keys(r.checkpoint.Stale)) {
-		if previous.Stale[section] == "" || r.status.Checkpoints == 0 {
+		switch cause := r.checkpoint.Stale[section]; {
+		case r.status.Checkpoints == 0, slices.Contains(r.newlyStale, section):
 			r.logger.Warn("Cannot read a part of the cluster's state; the checkpoint keeps what the one before it had",
-				"checkpoint", r.checkpoint.Number, "part", section, "cause", r.checkpoint.Stale[section])
+				"checkpoint", r.checkpoint.Number, "part", section, "cause", cause)
+		case previous.Stale[section] == "":
+			begun = append(begun, section)
+			r.logger.Info("Cannot read a part of the cluster's state; the next checkpoint tries again",
+				"checkpoint", r.checkpoint.Number, "part", section, "cause", cause)
 		}
 	}
+	r.newlyStale = begun
 }

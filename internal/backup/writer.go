@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 const (
@@ -109,6 +110,9 @@ type writer struct {
 	backoffs map[backoffKey]backoff
 	// continued has the copies whose last record the last round has seen in the cluster, or had no cause to doubt.
 	continued map[uint64]bool
+	// The topics and sections that the last checkpoint was the first to lack, and has not warned of.
+	newlyIncomplete map[uuid.UUID]bool
+	newlyStale      []archive.Section
 }
 
 // Run writes checkpoints until it is stopped or fenced. It returns the failure of its first attempt, since
