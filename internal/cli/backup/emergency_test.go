@@ -108,6 +108,31 @@ func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
 	s.eventually(topicsLine+"--describe --topic copy", threeInSync)
 }
 
+func TestListAndRestoreShowThatAPartitionHasLostItsLog(t *testing.T) {
+	s := newSite(t)
+	s.backUp()
+	broker := s.cluster.Brokers()[0]
+	broker.Kill()
+	segments, err := filepath.Glob(filepath.Join(broker.Dir(), "*", "orders-0", "*.log"))
+	if err != nil || len(segments) != 1 {
+		t.Fatal(segments, err)
+	}
+	must(t, os.Truncate(segments[0], 0))
+	broker.Start()
+	s.cluster.Leader("orders", 0)
+	s.client = newClient(t, s.cluster)
+	s.produce("orders", "x=2")
+	s.backUp()
+	const event = `partition 0 had lost or replaced records \(end offset 3, then 1\); (--at \S+) selects`
+	at := s.advice(s.run(listLine, 0), event)
+	line := restoreLine + "--rename orders=copy "
+	if advised := s.advice(s.run(line+"--dry-run", 0), event); advised != at {
+		t.Errorf("the restore advises %s, and the list %s", advised, at)
+	}
+	s.run(line+at, 0)
+	s.expectRecords(s.cluster, "copy", "0:a=1", "1:b=1", "2:c=1")
+}
+
 func TestATypoInTopicsDropsNothingUnnoticed(t *testing.T) {
 	s := newSite(t, ottlatest.Topic("prices", 1))
 	s.backUp()
