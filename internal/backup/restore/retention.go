@@ -1,12 +1,15 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 var retentionKeys = []string{"retention.bytes", "retention.ms"}
@@ -56,9 +59,21 @@ func ApplyRetention(t *task.Task, o Options) (changed []*Topic, _ error) {
 		err = r.alterTopics(changed, false /* validateOnly */, retentionKeys...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot set the retention: %w", err)
+		return nil, fmt.Errorf("cannot set the retention: %w", cmp.Or(r.checkFinished(changed), err))
 	}
 	return changed, nil
+}
+
+// checkFinished fails if one of the topics is still being restored. It returns nil if it cannot tell.
+func (r *run) checkFinished(topics []*Topic) error {
+	mirrors, _ := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{})
+	owners := mirrorsByTopic(mirrors)
+	for _, t := range topics {
+		if isRestore(owners[t.Name]) {
+			return fmt.Errorf("the restore of topic %s has not finished; wait for it, or repeat its command if it was interrupted", t.Name)
+		}
+	}
+	return nil
 }
 
 // planForExisting plans a change of topics that the cluster has, which needs none of the stored records.

@@ -253,17 +253,25 @@ func (r *run) unfinished(mirrors []api.Mirror) (*archive.Checkpoint, error) {
 	return nil, nil
 }
 
-func (r *run) checkNames(mirrors []api.Mirror) error {
+// mirrorsByTopic returns the name of each mirrored topic's mirror.
+func mirrorsByTopic(mirrors []api.Mirror) map[string]string {
 	owners := map[string]string{}
 	for _, m := range mirrors {
 		for _, t := range m.Topics {
 			owners[t.Name] = m.Name
 		}
 	}
+	return owners
+}
+
+func isRestore(mirror string) bool { return strings.HasPrefix(mirror, "restore-") }
+
+func (r *run) checkNames(mirrors []api.Mirror) error {
+	owners := mirrorsByTopic(mirrors)
 	for _, t := range r.plan.Topics {
 		switch owner := owners[t.Name]; {
 		case !r.destination.hasTopic[t.Name] || owner == r.mirror:
-		case strings.HasPrefix(owner, "restore-"):
+		case isRestore(owner):
 			return fmt.Errorf("topic %s belongs to the unfinished restore %s; repeat its --at, --topics, --exclude and --rename to continue it, "+
 				"or delete its topics and run ottla mirror delete --mirror %s", t.Name, owner, owner)
 		default:

@@ -50,6 +50,16 @@ func TestGivingUpAnUnfinishedRestore(t *testing.T) {
 	s.run(line+" --topics orders", 0, "Restored 1 topics")
 }
 
+func TestApplyRetentionNamesAnUnfinishedRestore(t *testing.T) {
+	s := newSite(t)
+	const selection = "--topics orders --rename orders=copy"
+	s.interrupt(restoreLine+selection, "copy")
+	retention := strings.Replace(restoreLine, "restore", "apply-retention", 1) + selection + " --at 0s"
+	s.run(retention, 1, "the restore of topic copy has not finished")
+	s.run(restoreLine+selection, 0)
+	s.eventually(retention, "Set the retention of 1 topics")
+}
+
 func TestAnIncompleteTopicHoldsBackOnlyOneCheckpoint(t *testing.T) {
 	s, second := newSiteOfTwo(t)
 	s.run(topicsLine+"--create --topic audit --replica-assignment 2\n"+topicsLine+"--create --topic logs --replica-assignment 1", 0)

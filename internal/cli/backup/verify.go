@@ -126,7 +126,8 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 			}
 		}
 		if result.Uncovered > 0 && s.cmd.Flags().Changed("max-age") {
-			result.Problems = append(result.Problems, fmt.Sprintf("%d topics are not backed up; check the backup's --topics, or leave them out here with --exclude.", result.Uncovered))
+			result.Problems = append(result.Problems, fmt.Sprintf("%d topics are not backed up; unless they are newer than the checkpoint, "+
+				"check the backup's --topics, or leave them out here with --exclude.", result.Uncovered))
 		}
 		for _, line := range slices.Concat(result.Notes, result.Problems) {
 			s.printf("%s", line)
