@@ -375,7 +375,7 @@ func (l *Log) FlushEpochs() error {
 // Producers returns the log's idempotent producers, sorted by id.
 func (l *Log) Producers() []Producer {
 	l.mu.Lock()
-	all := l.producers.All()
+	all := l.producers.Unsorted()
 	l.mu.Unlock()
 	return producer.SortByID(all) // appends do not wait for this
 }

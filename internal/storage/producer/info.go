@@ -25,8 +25,11 @@ func SortByID(producers []Info) []Info {
 	return producers
 }
 
-// All returns the producers, in no order.
-func (s *State) All() []Info {
+// All returns the producers, sorted by id.
+func (s *State) All() []Info { return SortByID(s.Unsorted()) }
+
+// Unsorted returns the producers in no order, so that a caller can sort them outside its lock.
+func (s *State) Unsorted() []Info {
 	all := make([]Info, 0, len(s.Entries))
 	for _, e := range s.Entries {
 		all = append(all, e.info())

@@ -300,7 +300,7 @@ func TestProducersAgainstList(t *testing.T) {
 
 func compareProducers(t *testing.T, where string, p *State, n *naive) {
 	t.Helper()
-	if got, want := SortByID(p.All()), n.all(); !reflect.DeepEqual(got, want) {
+	if got, want := p.All(), n.all(); !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s: producers\n got %+v\nwant %+v", where, got, want)
 	}
 	compareSelections(t, where, p, n.all())
@@ -376,7 +376,7 @@ func TestProducersExpire(t *testing.T) {
 	p.Update(produced{id: 3, time: 105, offset: 2}.batch(t), nil)
 	snapshot := p.EncodeSnapshot()
 	ids := func(p *State) (out []int64) {
-		for _, e := range SortByID(p.All()) {
+		for _, e := range p.All() {
 			out = append(out, e.ID)
 		}
 		return out
