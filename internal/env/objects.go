@@ -41,7 +41,7 @@ type ObjectStore interface {
 	ListAfter(prefix, after string, limit int, done func([]ObjectInfo, error))
 	// AbortUploads discards the parts of interrupted uploads whose keys start with a prefix.
 	AbortUploads(prefix string, done func(error))
-	// Close cancels the requests in flight.
+	// Close cancels the requests in flight. A directory waits a few seconds at most until its uploads have ended.
 	Close() error
 }
 

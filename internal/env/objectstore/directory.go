@@ -28,7 +28,14 @@ type directory struct {
 
 	cleanup  sync.Once
 	renaming sync.Mutex // spares the writers of one process the polling for the file lock
+
+	mu       sync.Mutex
+	isClosed bool
+	uploads  sync.WaitGroup
 }
+
+// closeTimeout is how long close waits for a system call of an upload, which may hang.
+const closeTimeout = 5 * time.Second
 
 // The keys that a directory keeps for itself, and never lists.
 const (
@@ -39,6 +46,10 @@ const (
 func (d *directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
 
 func (d *directory) put(r request, body *io.SectionReader, ifAbsent bool) (err error) {
+	if err := d.admitUpload(); err != nil {
+		return err
+	}
+	defer d.uploads.Done()
 	if ifAbsent {
 		d.cleanup.Do(d.removeAbandonedUploads)
 		temporary := path.Join(uploadsDir, rand.Text())
@@ -209,7 +220,33 @@ func (*directory) abortUploads(request) error { return nil }
 
 func (*directory) transient(error) bool { return false }
 
-func (*directory) close() {}
+// admitUpload counts an upload, unless the store has been closed.
+func (d *directory) admitUpload() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.isClosed {
+		return context.Canceled
+	}
+	d.uploads.Add(1)
+	return nil
+}
+
+// close waits for the cancelled uploads. They remove their temporary files, and the caller may then
+// remove the directory.
+func (d *directory) close() {
+	d.mu.Lock()
+	d.isClosed = true
+	d.mu.Unlock()
+	ended := make(chan struct{})
+	go func() {
+		d.uploads.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(closeTimeout):
+	}
+}
 
 // fileError converts a file system error to the matching error of env.ObjectStore.
 func fileError(err error) error {
