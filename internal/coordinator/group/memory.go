@@ -12,6 +12,7 @@ const (
 	memberBytes        = 800
 	pendingMemberBytes = 300
 	offsetBytes        = 160
+	topicIndexBytes    = 240 // one topic in offsets.groupsByTopic
 	protocolEntryBytes = 64
 	// After replay, one record of a serverAssignedGroup is estimated to occupy recordBytes plus
 	// recordExpansion times the size of its value.

@@ -33,7 +33,7 @@ type offsets struct {
 	openProducers map[string]map[int64]struct{} // by group: the producers with pending offsets
 
 	// These sum up committed, so that neither a topic's deletion nor the budget has to visit it.
-	groupsByTopic  map[string]map[string]int // topic → group → number of offsets
+	groupsByTopic  map[string]map[*topicOffsets]int // topic → group → number of offsets
 	committedBytes int
 }
 
@@ -42,7 +42,7 @@ func newOffsets() offsets {
 		committed:     make(groupOffsets),
 		pending:       make(map[int64]groupOffsets),
 		openProducers: make(map[string]map[int64]struct{}),
-		groupsByTopic: make(map[string]map[string]int),
+		groupsByTopic: make(map[string]map[*topicOffsets]int),
 	}
 }
 
@@ -53,16 +53,19 @@ func (o *offsets) putCommitted(group, topic string, partition int32, v offset) {
 		return
 	}
 	if o.groupsByTopic[topic] == nil {
-		o.groupsByTopic[topic] = make(map[string]int)
+		o.groupsByTopic[topic] = make(map[*topicOffsets]int)
+		o.committedBytes += topicIndexBytes
 	}
-	o.groupsByTopic[topic][group]++
-	if o.committed[group].count() == 1 {
+	ofGroup := o.committed[group]
+	o.groupsByTopic[topic][ofGroup]++
+	if ofGroup.count() == 1 {
 		o.committedBytes += len(group)
 	}
 }
 
 func (o *offsets) removeCommitted(group, topic string, partition int32) {
-	old, ok := o.committed[group].get(topic, partition)
+	ofGroup := o.committed[group]
+	old, ok := ofGroup.get(topic, partition)
 	if !ok {
 		return
 	}
@@ -72,19 +75,22 @@ func (o *offsets) removeCommitted(group, topic string, partition int32) {
 		o.committedBytes -= len(group)
 	}
 	groups := o.groupsByTopic[topic]
-	groups[group]--
-	if groups[group] == 0 {
-		delete(groups, group)
+	groups[ofGroup]--
+	if groups[ofGroup] == 0 {
+		delete(groups, ofGroup)
 	}
 	if len(groups) == 0 {
 		delete(o.groupsByTopic, topic)
+		o.committedBytes -= topicIndexBytes
 	}
 }
 
 // groupsOf lists the groups with a committed or pending offset for one of the topics, sorted.
 func (o *offsets) groupsOf(topics map[string]uuid.UUID) (groups []string) {
 	for name := range topics {
-		groups = slices.AppendSeq(groups, maps.Keys(o.groupsByTopic[name]))
+		for ofGroup := range o.groupsByTopic[name] {
+			groups = append(groups, ofGroup.group)
+		}
 	}
 	for _, pending := range o.pending {
 		groups = append(groups, pending.withTopics(topics)...)

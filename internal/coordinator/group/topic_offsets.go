@@ -19,6 +19,7 @@ func compareTopicPartition(a, b topicPartition) int {
 
 // topicOffsets is one group's offsets by topic and partition. A nil pointer reads as empty.
 type topicOffsets struct {
+	group   string
 	entries []offsetEntry          // unordered
 	index   map[topicPartition]int // positions in entries; nil up to maxScanned entries
 	// lastCommitMs is the latest commit time that any entry has had.
@@ -117,7 +118,7 @@ type groupOffsets map[string]*topicOffsets
 func (g groupOffsets) put(group, topic string, partition int32, o offset) (old offset, replaced bool) {
 	t := g[group]
 	if t == nil {
-		t = new(topicOffsets)
+		t = &topicOffsets{group: group}
 		g[group] = t
 	}
 	return t.put(topicPartition{topic, partition}, o)

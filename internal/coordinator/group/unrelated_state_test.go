@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -50,18 +51,38 @@ func TestFindingATopicsGroupsVisitsNoOthers(t *testing.T) {
 	}
 }
 
+func TestTheBudgetCountsTheIndexOfTopics(t *testing.T) {
+	liveHeap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second one empties the pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	for _, c := range []struct{ groups, topics, idBytes int }{{10, 1000, 3000}, {1, 20000, 30}} {
+		before, o := liveHeap(), newOffsets()
+		for i := range c.groups * c.topics { // each record brings its own copy of the id
+			o.putCommitted(fmt.Sprintf("%0*d", c.idBytes, i%c.groups), fmt.Sprint("topic-", i/c.groups), 0, offset{})
+		}
+		if used := liveHeap() - before; used > 2*o.committedBytes {
+			t.Errorf("%+v: the offsets use %d bytes, and the budget counts %d", c, used, o.committedBytes)
+		}
+		runtime.KeepAlive(&o)
+	}
+}
+
 // checkTotals compares the running totals with the offsets. Each dump of a shard calls it.
 func (o *offsets) checkTotals() {
-	counts := map[string]map[string]int{}
-	for group, t := range o.committed {
+	counts := map[string]map[*topicOffsets]int{}
+	for _, t := range o.committed {
 		for _, e := range t.entries {
 			if counts[e.key.topic] == nil {
-				counts[e.key.topic] = map[string]int{}
+				counts[e.key.topic] = map[*topicOffsets]int{}
 			}
-			counts[e.key.topic][group]++
+			counts[e.key.topic][t]++
 		}
 	}
-	if bytes := o.committed.bytes(); bytes != o.committedBytes || !maps.EqualFunc(counts, o.groupsByTopic, maps.Equal) {
+	if bytes := o.committed.bytes() + len(counts)*topicIndexBytes; bytes != o.committedBytes || !maps.EqualFunc(counts, o.groupsByTopic, maps.Equal) {
 		panic(fmt.Sprintf("the totals are %d bytes and %v, want %d and %v", o.committedBytes, o.groupsByTopic, bytes, counts))
 	}
 }
