@@ -45,6 +45,7 @@ public final class Patcher {
         patcher.reuseKeys();
         patcher.avoidEphemeralPorts();
         patcher.awaitCordonReport();
+        patcher.awaitTopicDeletion();
         for (String name : classesThatCaptureOutput(new File(args[0]))) {
             patcher.outputPerLane(name);
         }
@@ -137,6 +138,15 @@ public final class Patcher {
                 }
             }
         });
+    }
+
+    /**
+     * These tests continue once the controller has deleted a topic. If they create it again, their wait for its
+     * partitions can end on the old topic, which a broker then removes.
+     */
+    private void awaitTopicDeletion() throws NotFoundException, CannotCompileException {
+        edit("kafka.server.GroupCoordinatorBaseRequestTest", "deleteTopic")
+            .insertAfter("kafka.utils.TestUtils.waitForAllPartitionsMetadata(brokers(), $1, 0);");
     }
 
     private void exitPerLane() throws NotFoundException, CannotCompileException {
