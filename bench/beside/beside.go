@@ -139,19 +139,25 @@ func (n *Node) Format() error {
 // Start starts the process.
 func (n *Node) Start() error {
 	line := slices.Concat(n.Under, n.kind.command(n.kind, n.properties))
-	n.cmd = exec.Command(line[0], line[1:]...)
+	cmd := exec.Command(line[0], line[1:]...)
 	if n.Log != "" {
 		f, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 		if err != nil {
 			return err
 		}
 		defer f.Close() // the process has its own
-		n.cmd.Stdout, n.cmd.Stderr = f, f
+		cmd.Stdout, cmd.Stderr = f, f
 	}
+	var err error
 	if n.around != nil {
-		return n.around(n.cmd.Start)
+		err = n.around(cmd.Start)
+	} else {
+		err = cmd.Start()
 	}
-	return n.cmd.Start()
+	if cmd.Process != nil {
+		n.cmd = cmd
+	}
+	return err
 }
 
 // Running reports whether the process was started and not ended from here.
