@@ -211,3 +211,27 @@ func TestBubbleNewTopicAvoidsUnresponsiveBrokers(t *testing.T) {
 		})
 	}
 }
+
+// The sick broker's metadata log hangs too, so it would neither hear of a leadership nor release it.
+func TestBubbleDemotedBrokerLeadsNoNewPartition(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		sick := others(c, c.ActiveController())[0]
+		sick.HangDisk()
+		c.AwaitISR("orders", 0, others(c, sick)...)
+
+		admin := kadm.NewClient(connect(t, c))
+		_, err := admin.CreateTopic(t.Context(), 3, 3, nil, "refunds")
+		must(t, err)
+		added, err := admin.UpdatePartitions(t.Context(), 6, "refunds")
+		must(t, err)
+		must(t, added.Error())
+		for partition := range 6 {
+			c.AwaitISR("refunds", partition, others(c, sick)...)
+		}
+
+		sick.HealDisk()
+		for partition := range 6 {
+			c.AwaitISR("refunds", partition, c.Brokers()...)
+		}
+	}, ottlatest.Brokers(3))
+}

@@ -312,7 +312,7 @@ func (m *Manager) checkAssignment(name string, replicas []int32, replicationFact
 }
 
 // newPartition returns a partition whose ISR holds the active replicas and whose leader is the
-// first of them. It returns false if no replica is active.
+// first of them that is not demoted, if there is one. It returns false if no replica is active.
 func (m *Manager) newPartition(replicas []int32) (p *partition, ok bool) {
 	assignment := registration.ReplicaState{Replicas: replicas, Directories: make([]uuid.UUID, len(replicas)),
 		ISR: make([]int32, 0, len(replicas))}
@@ -327,5 +327,5 @@ func (m *Manager) newPartition(replicas []int32) (p *partition, ok bool) {
 	}
 	// NewReplicaState cannot fail here, because each replica has a directory.
 	replicaState, _ := registration.NewReplicaState(assignment, registration.TransientState{})
-	return &partition{ReplicaState: replicaState, Leader: assignment.ISR[0]}, true
+	return &partition{ReplicaState: replicaState, Leader: m.health.firstLeader(assignment.ISR)}, true
 }

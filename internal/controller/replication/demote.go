@@ -72,6 +72,17 @@ func (h *Health) lastResorts(p *partition, topicID uuid.UUID, partition int32) (
 	return brokers
 }
 
+// firstLeader chooses the leader of a new partition. A demoted broker whose metadata log hangs would never
+// hear of that leadership, and so could not release it.
+func (h *Health) firstLeader(isr []int32) int32 {
+	for _, id := range isr {
+		if !h.isDemoted(id) {
+			return id
+		}
+	}
+	return isr[0]
+}
+
 // checkNotDemoted keeps a demoted broker from joining an ISR, unless the ISR needs it to reach
 // min.insync.replicas.
 func (m *Manager) checkNotDemoted(t *Topic, p *partition, isr []int32) error {
