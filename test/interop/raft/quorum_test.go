@@ -3,6 +3,7 @@
 package raft
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -187,7 +188,7 @@ func hasFirstSnapshot(v *voter) bool {
 func firstOffset(t *testing.T, v *voter) int64 {
 	t.Helper()
 	batches, err := beside.Batches(v.Data)
-	if err != nil {
+	if err != nil && !errors.Is(err, beside.ErrNoSegment) {
 		t.Fatal(err)
 	}
 	first := int64(-1)
@@ -301,7 +302,7 @@ func waitFor(t *testing.T, what string, limit time.Duration, holds func() bool) 
 func lastOffset(t *testing.T, v *voter) (last int64) {
 	t.Helper()
 	batches, err := beside.Batches(v.Data)
-	if err != nil {
+	if err != nil && !errors.Is(err, beside.ErrNoSegment) {
 		t.Fatal(err)
 	}
 	for offset, b := range batches {
