@@ -69,6 +69,19 @@ func TestBackupKeepsBothHistoriesOfATruncatedLog(t *testing.T) {
 	r.expectRestored(r.restoring(before, "-before", "t"), "0:a=1 1:b=1 2:c=1")
 }
 
+// The cleaner removes the record that has replaced the copy's last one, so only the leader epochs show the loss.
+func TestBackupNoticesATruncationThatCompactionHides(t *testing.T) {
+	r, before := newBackedUpTopic(t, "cleanup.policy=compact", "segment.ms=1000")
+	m, p, _ := leaderReplica(r.src, "t", 0)
+	m.machine.Do("lose", func() { r.must(p.Log().TruncateTo(2)) })
+	r.restart(r.src, m)
+	r.produce(r.src, "t", "x=2", "x=3")
+	r.idle(30 * time.Second)
+	_, _, end := r.consume(r.src, "t", 0)
+	r.expectRestored(r.restoring(r.backUp(), "-after", "t"), fmt.Sprintf("0:a=1 1:b=1 3:x=3 %d:hot=1", end-1))
+	r.expectRestored(r.restoring(before, "-before", "t"), "0:a=1 1:b=1 2:c=1")
+}
+
 func TestBackupThatWasAwayBringsNoDeletedKeyBack(t *testing.T) {
 	r, before := newBackedUpTopic(t, briefTombstones...)
 	r.produce(r.src, "t", "a", "b=2")
