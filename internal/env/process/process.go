@@ -47,6 +47,7 @@ func New(o real.Options, opts Options) *Env {
 	if o.Logger != nil {
 		o.Logger = slog.New(&logHandler{o.Logger.Handler(), e})
 	}
+	o.InBubble = opts.InBubble
 	e.Env = real.New(o)
 	return e
 }

@@ -120,7 +120,7 @@ func (q *queue) Close(done func()) {
 // queued.
 type queueTimer struct {
 	q     *queue
-	timer *time.Timer
+	timer env.Timer
 	state atomic.Int32 // 0 while pending, then timerStopped or timerStarted
 }
 
@@ -141,7 +141,7 @@ func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
 		q.timers = map[*queueTimer]struct{}{}
 	}
 	q.timers[t] = struct{}{}
-	t.timer = time.AfterFunc(d, func() {
+	t.timer = q.env.startTimer(d, func() {
 		t.unregister()
 		q.post(item{name, fn, t})
 	})

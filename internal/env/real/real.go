@@ -36,6 +36,8 @@ type Options struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// StoreAuthorities are trusted, beside the system's, for the certificate of an S3 server.
 	StoreAuthorities []*x509.Certificate
+	// InBubble must be set inside a testing/synctest bubble; see startTimer.
+	InBubble bool
 }
 
 // Env implements env.Env.
@@ -46,6 +48,7 @@ type Env struct {
 	net     *network
 
 	storeAuthorities []*x509.Certificate
+	inBubble         bool
 
 	directWrites atomic.Int32 // writes by Uncork since the last frame arrived; see maxDirectWrites
 }
@@ -54,7 +57,7 @@ var _ env.Env = (*Env)(nil)
 
 // New creates the environment of one node.
 func New(o Options) *Env {
-	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic, storeAuthorities: o.StoreAuthorities}
+	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic, storeAuthorities: o.StoreAuthorities, inBubble: o.InBubble}
 	if e.logger == nil {
 		e.logger = slog.Default()
 	}
@@ -92,7 +95,7 @@ func (e *Env) Rand() env.Rand { return random{} }
 
 // AfterFunc runs fn on a goroutine of its own.
 func (e *Env) AfterFunc(d time.Duration, fn func()) env.Timer {
-	return time.AfterFunc(d, func() { e.guard("timer", "", fn) })
+	return e.startTimer(d, func() { e.guard("timer", "", fn) })
 }
 
 // Go runs fn on a goroutine.
