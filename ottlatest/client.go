@@ -47,6 +47,7 @@ type client struct {
 func (c *Cluster) newClient() *client {
 	o := c.c.EnvOptions()
 	o.Logger = c.log
+	o.InBubble = c.inBubble
 	return &client{c: c, env: real.New(o), conns: map[*Node]*rpc.Client{}}
 }
 

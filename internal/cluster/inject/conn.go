@@ -88,12 +88,16 @@ func (c *conn) name(name string, id uuid.UUID) string {
 	return c.topicName(id)
 }
 
-// delay waits for the longest delay of the rules. It returns false if the connection has closed.
+// delay waits for the longest delay of the rules. It returns false if the connection closes first.
 func (c *conn) delay(rules matches, atLeast time.Duration) bool {
 	began := time.Now()
 	for _, r := range rules {
+		remaining := max(r.Delay, atLeast) - time.Since(began)
+		if remaining <= 0 {
+			continue // in a bubble, a timer that is already due can crash the race detector
+		}
 		select {
-		case <-time.After(max(r.Delay, atLeast) - time.Since(began)):
+		case <-time.After(remaining):
 		case <-r.removed:
 		case <-c.closed:
 			return false
