@@ -162,8 +162,12 @@ func (q *quorum) replace(v *voter) {
 	id := v.FormatAnew(t)
 	v.launch(t)
 	v.server.WaitFor(t, servertest.Started)
-	waitFor(t, "it fetches", time.Minute, func() bool { return firstOffset(t, v) >= 0 })
-	if firstOffset(t, v) == 0 {
+	var first int64
+	waitFor(t, "it fetches", time.Minute, func() bool {
+		first = firstOffset(t, v)
+		return first >= 0
+	})
+	if first == 0 {
 		t.Errorf("the log of %d begins at 0: it got no snapshot", v.ID)
 	}
 	waitFor(t, "it becomes a voter", time.Minute, func() bool { // it may lag behind at first
