@@ -18,6 +18,8 @@ import (
 // story is what both clusters go through, a command a line. What Kafka's tools print is the same, where the cluster is Ottla's and where it is
 // Apache Kafka's. Marks in front of a command: ~ waits until it prints the same, % prints its lines in any order, # prints numbers that are of no
 // account (offsets, times, ports). What an error says is up to each server: only that there is one, and its class, is compared.
+//
+// log-dirs runs while the topic has one record, because the size of a longer batch depends on the time between its records.
 const story = `
 topics --bootstrap-server $B --create --topic orders --replica-assignment 1:2:3,2:3:1,3:1:2 --config retention.ms=3600000
 topics --bootstrap-server $B --create --topic prices --replica-assignment 1:2 --config cleanup.policy=compact
@@ -136,10 +138,11 @@ metadata-quorum --bootstrap-server $B remove-controller --controller-id 101 --co
 metadata-quorum --bootstrap-server $B remove-controller --controller-id 102 --controller-directory-id AAAAAAAAAAAAAAAAAAAA99 --dry-run
 ~ % broker-api-versions --bootstrap-server $B
 topics --bootstrap-server $B --create --topic lines --replica-assignment 1:2
-# producer-performance --bootstrap-server $B --topic lines --num-records 10 --record-size 10 --throughput -1 --command-property linger.ms=1000
+# producer-performance --bootstrap-server $B --topic lines --num-records 1 --record-size 10 --throughput -1
 ~ % log-dirs --bootstrap-server $B --describe
 ~ % log-dirs --bootstrap-server $B --describe --broker-list 1,2 --topic-list prices,orders
 ~ % log-dirs --bootstrap-server $B --describe --broker-list 1,7
+# producer-performance --bootstrap-server $B --topic lines --num-records 9 --record-size 10 --throughput -1 --command-property linger.ms=1000
 get-offsets --bootstrap-server $B --topic lines
 get-offsets --bootstrap-server $B --topic-partitions lines:0,orders:1-3 --time earliest
 get-offsets --bootstrap-server $B --topic nothing
