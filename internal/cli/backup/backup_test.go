@@ -170,7 +170,7 @@ func TestManualUndoADeletedTopic(t *testing.T) {
 	s.run(s.block("Set it up", 1), 0, "No checkpoint is old enough")
 	at := s.lastTime("orders")
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders", 1, "--at "+at)
-	s.words = append(s.words, "2026-03-01T14:30:00Z", at)
+	s.words = append(s.words, "2026-03-01T14:30:00.745Z", at)
 	s.run(s.block("Undo a deleted topic", 0), 0, "Changed nothing", "Restored 1 topics", "had retention.ms=604800000")
 	s.run(s.block("Undo a deleted topic", 1), 0, "Set the retention of 1 topics")
 	s.expectOrders(s.cluster)
@@ -187,7 +187,7 @@ func TestManualRewindATable(t *testing.T) {
 	must(t, err)
 	s.produce("prices", "a=1", "b=1")
 	s.backUp()
-	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), "2026-03-01T14:30:00Z", s.lastTime("prices"))
+	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), "2026-03-01T14:30:00.745Z", s.lastTime("prices"))
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders|pricez", 1, "pricez")
 	s.run("ottla backup run --once --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics prices|ordrs", 0, "ordrs", "drops a topic")
 	if out := s.run("ottla backup list --store s3://backups/prod", 0, "excluded by"); strings.Contains(out, "deleted") {
