@@ -73,20 +73,32 @@ const (
 	firstSegment = "orders-0/00000000000000000000.log"
 )
 
+// dpkg fails at a question about a conffile, whatever this machine's configuration answers.
+func (m machine) dpkg(action, argument string) {
+	m.run("dpkg", "--root="+m.dir, "--log=/dev/null", "--force-script-chrootless", "--force-depends",
+		"--refuse-confold", "--refuse-confdef", "--refuse-confnew", action, argument)
+}
+
+// With 0.6.0, the administrator had to create the file.
+func TestDebKeepsAnExistingBackupEnv(t *testing.T) {
+	t.Parallel()
+	deb, m := artifactPath(t, ".deb"), newRoot(t)
+	m.write("etc/ottla/backup.env", "OTTLA_BACKUP_FLAGS=--store file:///mine\n")
+	m.dpkg("--install", deb)
+	contains(t, readFile(t, m.path("etc/ottla/backup.env")), "file:///mine")
+}
+
 func TestDeb(t *testing.T) {
 	t.Parallel()
 	deb, m := artifactPath(t, ".deb"), newRoot(t)
-	dpkg := func(action, argument string) {
-		m.run("dpkg", "--root="+m.dir, "--log=/dev/null", "--force-script-chrootless", "--force-depends", action, argument)
-	}
-	dpkg("--install", deb)
-	contains(t, m.run("stat", "-c", "%n %a", "etc/ottla", "var/lib/ottla"), "etc/ottla 750", "var/lib/ottla 750")
+	m.dpkg("--install", deb)
+	contains(t, m.run("stat", "-c", "%n %a", "etc/ottla", "etc/ottla/backup.env", "var/lib/ottla"), "etc/ottla 750", "backup.env 600", "var/lib/ottla 750")
 	runService(m)
 
 	m.write("etc/ottla/server.properties", "node.id=7\n")
-	dpkg("--install", deb)
+	m.dpkg("--install", deb)
 	contains(t, readFile(t, m.path("etc/ottla/server.properties")), "node.id=7")
-	dpkg("--purge", "ottla")
+	m.dpkg("--purge", "ottla")
 	if _, err := os.Stat(m.path(installed)); err == nil {
 		t.Error("the binary is still installed")
 	}

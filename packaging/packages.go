@@ -38,14 +38,14 @@ func (b *build) packageContents() (contents files.Contents) {
 		info := &files.ContentFileInfo{Mode: mode, MTime: b.date}
 		contents = append(contents, &files.Content{Type: kind, Source: source, Destination: destination, FileInfo: info})
 	}
-	for _, dir := range []string{"/usr/lib/ottla", "/usr/lib/ottla/bin", "/usr/share/doc/ottla"} {
+	for _, dir := range []string{"/usr/lib/ottla", "/usr/lib/ottla/bin", "/usr/share/ottla", "/usr/share/doc/ottla"} {
 		add(files.TypeDir, "", dir, 0o755)
 	}
 	add(files.TypeFile, b.binary(), "/usr/bin/ottla", 0o755)
 	add(files.TypeFile, "linux/ottla.service", "/usr/lib/systemd/system/ottla.service", 0o644)
 	add(files.TypeFile, "linux/ottla-backup.service", "/usr/lib/systemd/system/ottla-backup.service", 0o644)
 	add(files.TypeConfigNoReplace, "linux/server.properties", "/etc/ottla/server.properties", 0o644)
-	add(files.TypeConfigNoReplace, "linux/backup.env", "/etc/ottla/backup.env", 0o600)
+	add(files.TypeFile, "linux/backup.env", "/usr/share/ottla/backup.env", 0o644)
 	add(files.TypeFile, b.licenses(), "/usr/share/doc/ottla/copyright", 0o644)
 	add(files.TypeFile, checkout+"/NOTICE", "/usr/share/doc/ottla/NOTICE", 0o644)
 	add(files.TypeFile, checkout+"/CHANGELOG.md", "/usr/share/doc/ottla/CHANGELOG.md", 0o644)

@@ -21,6 +21,11 @@ case "$1:${2:-}" in configure: | 1:)
 	chgrp "$gid" "$root/etc/ottla"
 	chmod 750 "$root/etc/ottla"
 esac
+# This is no conffile, because dpkg would stop to ask about a file that the administrator has created.
+backup=$root/etc/ottla/backup.env
+if [ ! -e "$backup" ] && [ ! -L "$backup" ]; then
+	install -m 600 "$root/usr/share/ottla/backup.env" "$backup"
+fi
 if [ ! -e "$root/var/lib/ottla" ]; then
 	install -d -m 750 -o "$(entry passwd | cut -d: -f3)" -g "$gid" "$root/var/lib/ottla"
 fi
