@@ -178,14 +178,20 @@ func TestConsoleProducerFollowsARecreatedTopic(t *testing.T) {
 
 func TestConsoleConsumerFollowsARecreatedTopic(t *testing.T) {
 	t.Parallel()
-	for _, flags := range []string{"--topic t", "--topic t --partition 0", "--include t", "--topic t --group g --command-property enable.auto.commit=false"} {
+	for flags, old := range map[string]string{
+		"--from-beginning --topic t":                                                       "old\n",
+		"--from-beginning --topic t --partition 0":                                         "old\n",
+		"--offset 1 --topic t --partition 0":                                               "skipped\nold\n",
+		"--from-beginning --include t":                                                     "old\n",
+		"--from-beginning --topic t --group g --command-property enable.auto.commit=false": "old\n",
+	} {
 		t.Run(flags, func(t *testing.T) {
 			s := newShell(t, ottlatest.Setting("auto.create.topics.enable", "false"))
-			s.run("console-producer --topic t", "old\n", "")
+			s.run("console-producer --topic t", old, "")
 			var out, stderr terminal
 			var consumer sync.WaitGroup
 			consumer.Go(func() {
-				cli.Main(s.args("console-consumer --from-beginning --max-messages 2 --timeout-ms 90000 "+flags), nil, &out, &stderr)
+				cli.Main(s.args("console-consumer --max-messages 2 --timeout-ms 90000 "+flags), nil, &out, &stderr)
 			})
 			s.until("the first record", func() bool { return out.String() != "" })
 			s.run("topics --delete --topic t", "", "")
@@ -228,6 +234,15 @@ func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
 	if !strings.Contains(got, `{"key":{"type":1,"data":{"group":"app","topic":"t","partition":0}},"value":{"version":4,"data":{"offset":40,`) {
 		t.Errorf("the commit is not in: %s", got)
 	}
+}
+
+func TestConsoleConsumerTrimsItsGroupID(t *testing.T) {
+	s := newShell(t)
+	s.run("console-producer --topic t", "a\nb\n", "")
+	file := filepath.Join(t.TempDir(), "client.properties")
+	must(t, os.WriteFile(file, []byte("group.id=app \n"), 0o600))
+	s.reads("--from-beginning --command-config "+file, "a\n")
+	s.reads("--from-beginning --group app", "b\n")
 }
 
 func TestConsoleConsumerCommitsItsStartWithoutARecord(t *testing.T) {

@@ -56,7 +56,7 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 		opts = append(opts, kgo.DisableFetchCRCValidation())
 	}
 	if s.role == ShareConsumer {
-		return append(opts, kgo.ShareGroup(s.View("group.id")), kgo.ShareMaxRecords(int32(s.Long("max.poll.records"))))
+		return append(opts, kgo.ShareGroup(s.String("group.id")), kgo.ShareMaxRecords(int32(s.Long("max.poll.records"))))
 	}
 	if s.Is("isolation.level", "read_committed") {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -70,7 +70,7 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 // groupOptions make a member that commits only what the tool marks with MarkCommitRecords.
 func (s *Settings) groupOptions() []kgo.Opt {
 	opts := []kgo.Opt{
-		kgo.ConsumerGroup(s.View("group.id")),
+		kgo.ConsumerGroup(s.String("group.id")),
 		kgo.RebalanceTimeout(max(s.Millis("max.poll.interval.ms"), minTimeout)),
 		kgo.OnOffsetsFetched(s.resetPositions),
 	}

@@ -31,7 +31,7 @@ func (j *consumeJob) followRecreated(ctx context.Context, s *command.Streams, cl
 	client.PurgeTopicsFromClient(names...)
 	switch {
 	case j.partition >= 0:
-		client.AddConsumePartitions(map[string]map[int32]kgo.Offset{j.topic: {j.partition: j.offset}})
+		client.AddConsumePartitions(map[string]map[int32]kgo.Offset{j.topic: {j.partition: kgo.NewOffset().AtStart()}}) // --offset meant the old topic
 	case j.topic != "":
 		client.AddConsumeTopics(j.topic)
 	default:
