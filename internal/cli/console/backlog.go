@@ -51,7 +51,7 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 	return nil
 }
 
-// release frees the space of records that are acknowledged or lost.
+// release frees the space of records that the sender has taken.
 func (b *backlog) release(chunk []*kgo.Record) {
 	b.bytes.Add(-recordBytes(chunk...))
 	select {

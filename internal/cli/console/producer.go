@@ -41,8 +41,8 @@ If records are lost, the last line on standard error has their count; the exit c
 	f.String("compression-codec", "", "the `codec`: none, gzip, snappy, lz4 or zstd; without a value gzip")
 	command.Optional(cmd, "compression-codec", "gzip")
 	f.Int32("batch-size", 16384, "the maximum size of a batch in `bytes`")
-	f.Int32("message-send-max-retries", 3, "the `number` of retries while a partition has too few in-sync replicas;\n"+
-		"an unavailable leader is retried until delivery.timeout.ms")
+	f.Int32("message-send-max-retries", 3, "the `number` of retries while a partition has too few in-sync replicas, and without\n"+
+		"idempotence after a timeout; an unavailable leader is retried until delivery.timeout.ms")
 	f.Int64("retry-backoff-ms", 100, "`milliseconds` to wait before a retry")
 	f.Int64("timeout", 1000, "`milliseconds` that a record may linger for its batch to fill;\nwithout this flag, only a few")
 	f.String("request-required-acks", "-1", "the `replicas` that must acknowledge a record: -1 or all for the ISR, 1 for "+
@@ -220,6 +220,7 @@ func producerSettings(cmd *cobra.Command) (*admin.Settings, error) {
 func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	defer sender.finish()
 	input := newBacklog(sender.settings.Long("buffer.memory"))
 	if sync {
 		input.maxBytes = 0
@@ -232,6 +233,8 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
+		case <-sender.due():
+			sender.resume()
 		case first, ok := <-input.records:
 			if !ok {
 				return <-readErr
@@ -241,6 +244,9 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 				chunk = fillChunk(ctx, chunk, input.records, sender.settings)
 			}
 			sender.send(chunk)
+			if sync {
+				sender.finish()
+			}
 			if sync && sender.lost > 0 {
 				return command.Exit(1)
 			}

@@ -1,15 +1,11 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +25,7 @@ import (
 type sender struct {
 	settings     *admin.Settings
 	stderr       io.Writer
-	interrupted  <-chan struct{}
+	flight       *flight
 	options      []kgo.Opt
 	small, large *kgo.Client // with batches up to batch.size and max.request.size
 	batchBytes   int64
@@ -37,29 +33,7 @@ type sender struct {
 	// With acks=0, no response reports a batch that is too large, or orders the two clients. So the
 	// large client sends everything, one batch at a time.
 	unacknowledged bool
-
-	mu      sync.Mutex
-	attempt attempt
 }
-
-// attempt is the state of the chunk in flight.
-type attempt struct {
-	unassigned int           // records that wait for the topic's metadata
-	assigned   chan struct{} // closed when no record waits
-	partitions map[int32]*partitionAttempt
-}
-
-type partitionAttempt struct {
-	ctx      context.Context // of the partition's records
-	fail     context.CancelCauseFunc
-	refusals int64
-}
-
-var (
-	errNoMetadata      = errors.New("the topic does not exist, or no broker responded within max.block.ms")
-	errInterrupted     = errors.New("interrupted while the topic did not exist, or no broker responded")
-	errDeliveryTimeout = errors.New("no acknowledgement arrived within delivery.timeout.ms")
-)
 
 func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, interrupted <-chan struct{}) (*sender, error) {
 	opts, err := settings.Options(seeds)
@@ -67,9 +41,9 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, inter
 		return nil, err
 	}
 	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size"), unacknowledged: settings.Is("acks", "0")}
-	s.interrupted = interrupted
+	s.flight = &flight{settings: settings, stderr: stderr, interrupted: interrupted}
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1),
-		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s, admin.NewOutage(stderr)), kgo.WithLogger(s))
+		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s.flight, admin.NewOutage(stderr)), kgo.WithLogger(s.flight))
 	s.options = opts
 	return s, s.connect()
 }
@@ -113,7 +87,8 @@ func recordBytes(records ...*kgo.Record) (bytes int64) {
 	return bytes
 }
 
-// send returns when each record is acknowledged or reported as lost.
+// send returns when each record is acknowledged, reported as lost, or waits for a partition
+// without a leader. The records that wait take at most buffer.memory.
 func (s *sender) send(chunk []*kgo.Record) {
 	s.total += len(chunk)
 	allowed := make([]*kgo.Record, 0, len(chunk))
@@ -125,31 +100,71 @@ func (s *sender) send(chunk []*kgo.Record) {
 		}
 	}
 	s.deliver(allowed)
+	for s.flight.bytes() > s.settings.Long("buffer.memory") {
+		s.resume()
+	}
 }
 
-// deliver sends records. A refused batch fails all later records of its partition too, so deliver
-// sends those again in halves, until it has isolated the batch or the record at fault.
+// due is ready if records wait, which only a send or a resume can deliver.
+func (s *sender) due() <-chan time.Time {
+	if s.flight.empty() {
+		return nil
+	}
+	return time.After(0)
+}
+
+// resume gives the records that wait a moment to be sent or to time out.
+func (s *sender) resume() { s.settle(s.tryCurrentTopic(s.flight.client, nil)) }
+
+// finish returns when no record waits.
+func (s *sender) finish() {
+	for !s.flight.empty() {
+		s.resume()
+	}
+}
+
 func (s *sender) deliver(chunk []*kgo.Record) {
 	if len(chunk) == 0 {
 		return
 	}
-	severalBatches := recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
-	if len(chunk) > 1 && severalBatches && s.unacknowledged {
+	if s.unacknowledged && s.needsSeveralBatches(chunk) {
 		s.deliverHalves(chunk)
 		return
 	}
+	if s.clientFor(chunk) != s.flight.client {
+		s.finish() // nothing orders the two clients
+	}
+	s.settle(s.tryCurrentTopic(s.clientFor(chunk), chunk))
+}
+
+// settle reports the lost records. A refused batch fails all later records of its partition too, so
+// settle sends those again in halves, until it has isolated the batch or the record at fault.
+func (s *sender) settle(ended []*delivery) {
+	severalBatches := s.needsSeveralBatches(recordsOf(ended))
 	var again []*kgo.Record
-	for i, err := range s.tryCurrentTopic(chunk) {
-		tooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
+	for _, d := range ended {
+		tooLarge := errors.Is(d.err, kerr.MessageTooLarge) || errors.Is(d.err, kerr.RecordListTooLarge)
 		switch {
-		case err == nil:
-		case len(chunk) > 1 && (tooLarge || severalBatches && errors.Is(err, kerr.InvalidRecord)):
-			again = append(again, chunk[i])
+		case d.err == nil:
+		case len(ended) > 1 && tooLarge, severalBatches && errors.Is(d.err, kerr.InvalidRecord):
+			again = append(again, d.record)
 		default:
-			s.reportLost(chunk[i], err)
+			s.reportLost(d.record, d.err)
 		}
 	}
 	s.deliverHalves(again)
+}
+
+func recordsOf(deliveries []*delivery) []*kgo.Record {
+	records := make([]*kgo.Record, len(deliveries))
+	for i, d := range deliveries {
+		records[i] = d.record
+	}
+	return records
+}
+
+func (s *sender) needsSeveralBatches(chunk []*kgo.Record) bool {
+	return len(chunk) > 1 && recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
 }
 
 func (s *sender) deliverHalves(chunk []*kgo.Record) {
@@ -161,28 +176,26 @@ func (s *sender) hasLargeRecord(chunk []*kgo.Record) bool {
 	return slices.ContainsFunc(chunk, func(r *kgo.Record) bool { return recordBytes(r)+admin.BatchOverheadBytes > s.batchBytes })
 }
 
-// tryCurrentTopic is try, with a second attempt if the topic was created again. A franz-go client
-// never adopts the new topic id, so that needs new clients.
-func (s *sender) tryCurrentTopic(chunk []*kgo.Record) []error {
-	results := s.try(chunk)
+// tryCurrentTopic is the flight's try, with a second attempt if the topic was created again. A
+// franz-go client never adopts the new topic id, so that needs new clients.
+func (s *sender) tryCurrentTopic(client *kgo.Client, chunk []*kgo.Record) []*delivery {
+	ended := s.flight.try(client, chunk)
 	var again []*kgo.Record
-	var indexes []int
-	for i, err := range results {
-		if errors.Is(err, kerr.UnknownTopicID) {
-			again = append(again, chunk[i])
-			indexes = append(indexes, i)
+	var others []*delivery
+	for _, d := range ended {
+		if errors.Is(d.err, kerr.UnknownTopicID) {
+			again = append(again, d.record)
+		} else {
+			others = append(others, d)
 		}
 	}
 	if len(again) == 0 {
-		return results
+		return ended
 	}
 	if err := s.connect(); err != nil {
-		return results
+		return ended
 	}
-	for i, err := range s.try(again) {
-		results[indexes[i]] = err
-	}
-	return results
+	return append(others, s.flight.try(s.clientFor(again), again)...)
 }
 
 func (s *sender) clientFor(chunk []*kgo.Record) *kgo.Client {
@@ -192,109 +205,6 @@ func (s *sender) clientFor(chunk []*kgo.Record) *kgo.Client {
 		return s.large
 	}
 	return s.small
-}
-
-// try produces records once, and returns the result of each.
-func (s *sender) try(chunk []*kgo.Record) []error {
-	client := s.clientFor(chunk)
-	ctx, fail := context.WithCancelCause(context.Background())
-	defer fail(nil)
-	assigned := make(chan struct{})
-	s.mu.Lock()
-	s.attempt = attempt{unassigned: len(chunk), assigned: assigned, partitions: map[int32]*partitionAttempt{}}
-	s.mu.Unlock()
-
-	results := make([]error, len(chunk))
-	var pending sync.WaitGroup
-	pending.Add(len(chunk))
-	for i, r := range chunk {
-		r.Context = ctx
-		client.Produce(ctx, r, func(r *kgo.Record, err error) {
-			defer pending.Done()
-			if r.Context == ctx { // it has failed before it got a partition
-				s.mu.Lock()
-				s.attempt.countAssigned()
-				s.mu.Unlock()
-			}
-			if err != nil && r.Context.Err() != nil {
-				err = context.Cause(r.Context)
-			}
-			results[i] = err
-		})
-	}
-	// Nothing is sent before all records are in their batches, so none can overtake a refused one.
-	s.await("the metadata of topic "+chunk[0].Topic, "max.block.ms", func() { s.awaitAssigned(assigned, fail) }, func() { fail(errNoMetadata) })
-	flush := func() { _ = client.Flush(context.Background()) } // only its context can fail it
-	s.await("an acknowledgement", "delivery.timeout.ms", flush, func() { fail(errDeliveryTimeout) })
-	pending.Wait()
-	return results
-}
-
-// await calls wait, tells the user if that takes long, and calls giveUp at a setting's timeout.
-func (s *sender) await(what, timeoutKey string, wait, giveUp func()) {
-	notice := time.AfterFunc(5*time.Second, func() { fmt.Fprintf(s.stderr, "still waiting for %s, at most for %s\n", what, timeoutKey) })
-	defer notice.Stop()
-	timeout := time.AfterFunc(max(s.settings.Millis(timeoutKey), time.Second), giveUp)
-	defer timeout.Stop()
-	wait()
-}
-
-// awaitAssigned waits until all records have a partition, but only briefly after a signal.
-func (s *sender) awaitAssigned(assigned <-chan struct{}, fail context.CancelCauseFunc) {
-	select {
-	case <-assigned:
-	case <-s.interrupted:
-		timeout := time.AfterFunc(time.Second, func() { fail(errInterrupted) })
-		defer timeout.Stop()
-		<-assigned
-	}
-}
-
-func (a *attempt) countAssigned() {
-	a.unassigned--
-	if a.unassigned == 0 {
-		close(a.assigned)
-	}
-}
-
-// OnProduceRecordPartitioned implements kgo.HookProduceRecordPartitioned. It gives the record the
-// context of its partition, so that one partition can fail alone.
-func (s *sender) OnProduceRecordPartitioned(r *kgo.Record, _ int32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p := s.attempt.partitions[r.Partition]
-	if p == nil {
-		p = &partitionAttempt{}
-		p.ctx, p.fail = context.WithCancelCause(r.Context)
-		s.attempt.partitions[r.Partition] = p
-	}
-	r.Context = p.ctx
-	s.attempt.countAssigned()
-}
-
-// refusedPartition matches a partition in franz-go's summary of a Produce response. The library
-// reports retried errors only there, and its own limit on retries also counts failed connections.
-var refusedPartition = regexp.MustCompile(`(\d+)\{retrying@[-\d,]+\(NOT_ENOUGH_REPLICAS:`)
-
-// Level implements kgo.Logger.
-func (*sender) Level() kgo.LogLevel { return kgo.LogLevelDebug }
-
-// Log implements kgo.Logger. It fails a partition whose refusals exceed the setting retries.
-func (s *sender) Log(_ kgo.LogLevel, message string, attributes ...any) {
-	if message != "produced" {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, match := range refusedPartition.FindAllStringSubmatch(fmt.Sprint(attributes...), -1) {
-		partition, _ := strconv.ParseInt(match[1], 10, 32)
-		if p := s.attempt.partitions[int32(partition)]; p != nil {
-			p.refusals++
-			if p.refusals > s.settings.Long("retries") {
-				p.fail(kerr.NotEnoughReplicas)
-			}
-		}
-	}
 }
 
 func (s *sender) reportLost(r *kgo.Record, err error) {
