@@ -44,6 +44,19 @@ func TestConsoleProducerLimitsRetriesThatCanDuplicate(t *testing.T) {
 	}
 }
 
+func TestConsoleProducerNeedsNoRetryAfterAnIdleRestart(t *testing.T) {
+	s := newShell(t)
+	stdin, _, exit := s.startProducer("--sync --message-send-max-retries 0 --request-timeout-ms 60000")
+	fmt.Fprint(stdin, "sec") // with --sync, this returns when the first line is acknowledged
+	s.cluster.Brokers()[0].Stop()
+	s.cluster.Brokers()[0].Start()
+	s.cluster.Leader("t", 0)
+	fmt.Fprint(stdin, "ond\n")
+	stdin.Close()
+	<-exit
+	s.reads("--from-beginning", "first\nsecond\n")
+}
+
 // halfOffline is a console producer on a topic whose partition 1 is offline.
 type halfOffline struct {
 	shell

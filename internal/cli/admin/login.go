@@ -21,37 +21,34 @@ import (
 )
 
 // loginOptions translates security.protocol and the ssl.* and sasl.* properties of a Java client.
-func loginOptions(props map[string]string, dialTimeout time.Duration) (opts []kgo.Opt, err error) {
+func loginOptions(props map[string]string, dialTimeout time.Duration) (dial dialFunc, opts []kgo.Opt, err error) {
 	v := config.ClientView(props)
-	withTLS := func(v config.View) (kgo.Opt, error) { return tlsOption(v, dialTimeout) }
-	var layers []func(config.View) (kgo.Opt, error)
-	switch strings.ToUpper(v.String("security.protocol")) {
-	case "", config.Plaintext:
-	case config.SSL:
-		layers = append(layers, withTLS)
-	case config.SASLPlaintext:
-		layers = append(layers, saslOption)
-	case config.SASLSSL:
-		layers = append(layers, withTLS, saslOption)
+	protocol := strings.ToUpper(v.String("security.protocol"))
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	switch protocol {
+	case "", config.Plaintext, config.SASLPlaintext:
+		dial = dialer.DialContext
+	case config.SSL, config.SASLSSL:
+		dial, err = tlsDial(v, dialer)
 	default:
-		return nil, errors.New("security.protocol is invalid; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
+		err = errors.New("security.protocol is invalid; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 	}
-	for _, layer := range layers {
-		opt, err := layer(v)
-		if err != nil {
-			return nil, err
-		}
-		opts = append(opts, opt)
+	if err != nil {
+		return nil, nil, err
 	}
-	return opts, nil
+	if protocol != config.SASLPlaintext && protocol != config.SASLSSL {
+		return dial, nil, nil
+	}
+	opt, err := saslOption(v)
+	return dial, []kgo.Opt{opt}, err
 }
 
-func tlsOption(v config.View, dialTimeout time.Duration) (kgo.Opt, error) {
+func tlsDial(v config.View, dialer *net.Dialer) (dialFunc, error) {
 	store, err := certs.Open(v, slog.Default())
-	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: store.Client(hostOf(addr))}
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		d := tls.Dialer{NetDialer: dialer, Config: store.Client(hostOf(addr))}
 		return d.DialContext(ctx, network, addr)
-	}), err
+	}, err
 }
 
 func saslOption(v config.View) (kgo.Opt, error) {

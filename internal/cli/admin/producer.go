@@ -61,6 +61,9 @@ func (s *Settings) Idempotent() bool {
 	return s.Bool("enable.idempotence") && !s.Is("acks", "0") && !s.Is("acks", "1") && s.Long("retries") > 0
 }
 
+// RetryCanDuplicate reports whether a producer waits for responses, and has no idempotence.
+func (s *Settings) RetryCanDuplicate() bool { return !s.Idempotent() && !s.Is("acks", "0") }
+
 func (s *Settings) partitioner() kgo.Partitioner {
 	if s.Is("partitioner.class", roundRobinPartitioner) {
 		return kgo.RoundRobinPartitioner()

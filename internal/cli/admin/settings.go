@@ -76,11 +76,15 @@ func (s *Settings) Options(seeds []string) ([]kgo.Opt, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	login, err := loginOptions(s.given, s.Millis("socket.connection.setup.timeout.ms"))
+	dial, login, err := loginOptions(s.given, s.Millis("socket.connection.setup.timeout.ms"))
 	if err != nil {
 		return nil, err
 	}
+	if s.role == ConsoleProducer && s.RetryCanDuplicate() {
+		dial = watchConnections(dial)
+	}
 	opts := append(s.connectionOptions(seeds), login...)
+	opts = append(opts, kgo.Dialer(dial))
 	switch {
 	case s.role&producers != 0:
 		more, err := s.producerOptions()

@@ -34,11 +34,11 @@ type flight struct {
 	failures   map[int32]int64 // of each partition's oldest batch, counted against retries
 }
 
-// delivery is one record in a client. Cancelling the context of a partition's oldest record makes
-// the client fail all records of that partition.
+// delivery is one record in a client, and that record's context. Cancelling a partition's oldest
+// delivery makes the client fail all records of that partition.
 type delivery struct {
+	context.Context
 	record   *kgo.Record
-	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	deadline time.Time
 
@@ -47,9 +47,6 @@ type delivery struct {
 	done     bool
 	err      error
 }
-
-// deliveryKey finds a delivery in its record's context.
-type deliveryKey struct{}
 
 const (
 	noticeDelay   = 5 * time.Second
@@ -81,7 +78,7 @@ func (f *flight) produce(client *kgo.Client, chunk []*kgo.Record) {
 		return
 	}
 	for _, d := range added {
-		client.Produce(d.ctx, d.record, f.end)
+		client.Produce(d, d.record, f.end)
 	}
 	f.awaitAssigned(added[0].record.Topic)
 	deadline := time.Now().Add(f.timeout("delivery.timeout.ms"))
@@ -116,13 +113,13 @@ func (f *flight) add(client *kgo.Client, chunk []*kgo.Record) (added []*delivery
 
 func newDelivery(r *kgo.Record, deadline time.Time) *delivery {
 	d := &delivery{record: r, deadline: deadline}
-	d.ctx, d.cancel = context.WithCancelCause(context.WithValue(context.Background(), deliveryKey{}, d))
-	r.Context = d.ctx
+	d.Context, d.cancel = context.WithCancelCause(context.Background())
+	r.Context = d
 	return d
 }
 
 func deliveryOf(r *kgo.Record) *delivery {
-	d, _ := r.Context.Value(deliveryKey{}).(*delivery)
+	d, _ := r.Context.(*delivery)
 	return d
 }
 
@@ -141,7 +138,7 @@ func (f *flight) awaitAssigned(topic string) {
 		case <-f.assigned:
 			return
 		case <-notice:
-			fmt.Fprintf(f.stderr, "still waiting for the metadata of topic %s, at most for max.block.ms\n", topic)
+			fmt.Fprintf(f.stderr, "still waiting for the metadata of topic %s, at most for max.block.ms; check the topic, the address, and whether the broker needs TLS or SASL\n", topic)
 		case <-interrupted:
 			interrupted = nil
 			timeout = time.After(time.Second)
@@ -184,8 +181,8 @@ func (f *flight) end(r *kgo.Record, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := deliveryOf(r)
-	if err != nil && d.ctx.Err() != nil {
-		err = context.Cause(d.ctx)
+	if err != nil && d.Err() != nil {
+		err = context.Cause(d)
 	}
 	d.done = true
 	d.err = err
@@ -228,21 +225,28 @@ func (f *flight) noteLongWait(now time.Time) {
 }
 
 // expire cancels the records that are past their deadline. The client then also fails the younger
-// records of their partitions. Without a leader those were not sent, so they get another attempt.
+// records of their partitions, so those get another attempt. That would duplicate a record that was
+// sent. Records that have had a leader together therefore share the youngest one's deadline.
 func (f *flight) expire(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	youngest := map[int32]time.Time{}
+	for _, d := range f.deliveries {
+		youngest[d.record.Partition] = d.deadline
+	}
 	expired := map[int32]bool{}
 	for _, d := range f.deliveries {
-		switch {
-		case d.done:
-		case now.After(d.deadline):
+		if d.done {
+			continue
+		}
+		if !f.leaderless(d) {
+			d.deadline = youngest[d.record.Partition]
+		}
+		if now.After(d.deadline) {
 			expired[d.record.Partition] = true
 			d.cancel(errDeliveryTimeout)
-		case expired[d.record.Partition] && f.leaderless(d):
+		} else if expired[d.record.Partition] {
 			d.cancel(errRequeued)
-		case expired[d.record.Partition]:
-			d.cancel(errDeliveryTimeout)
 		}
 	}
 	if len(expired) > 0 {
@@ -261,7 +265,7 @@ func (f *flight) waitsOnlyForLeaders() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return !slices.ContainsFunc(f.deliveries, func(d *delivery) bool {
-		return !d.done && (d.ctx.Err() != nil || !f.leaderless(d))
+		return !d.done && (d.Err() != nil || !f.leaderless(d))
 	})
 }
 

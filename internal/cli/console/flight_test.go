@@ -1,9 +1,12 @@
 package console
 
 import (
+	"context"
 	"io"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,38 +17,128 @@ import (
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
-func TestRecordsBehindAnExpiredOneKeepTheirOwnDeadline(t *testing.T) {
+// outage is a sender whose topic has one replica. That has the record "stored", and is stopped.
+type outage struct {
+	*testing.T
+	*sender
+	cluster *ottlatest.Cluster
+	leader  *ottlatest.Node
+}
+
+func newOutage(t *testing.T, props map[string]string) outage {
+	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Controllers(1), ottlatest.Brokers(2))
-	settings := admin.NewSettings(admin.ConsoleProducer, nil, map[string]string{"retry.backoff.ms": "10"})
-	sender, err := newSender(settings, strings.Split(c.BootstrapServers(), ","), io.Discard, nil)
+	sender, err := newSender(admin.NewSettings(admin.ConsoleProducer, nil, props), strings.Split(c.BootstrapServers(), ","), io.Discard, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(sender.close)
+	if _, err := kadm.NewClient(sender.large).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
+		t.Fatal(err)
+	}
+	o := outage{t, sender, c, c.Leader("t", 0)}
+	o.write("stored")
+	o.finish()
+	c.AwaitRecords("t", 1)
+	o.leader.Stop()
+	return o
+}
+
+func (o outage) write(values ...string) {
+	for _, value := range values {
+		o.send([]*kgo.Record{{Topic: "t", Value: []byte(value)}})
+	}
+}
+
+func (o outage) expect(lost int, want ...string) {
+	o.Helper()
+	o.finish()
+	var got []string
+	for _, r := range o.cluster.Records("t") {
+		got = append(got, string(r.Value))
+	}
+	if o.lost != lost || !slices.Equal(got, want) {
+		o.Errorf("%d records are lost, and the topic has %q; want %d and %q", o.lost, got, lost, want)
+	}
+}
+
+func TestRecordsBehindAnExpiredOneKeepTheirOwnDeadline(t *testing.T) {
+	o := newOutage(t, nil)
+	o.write("expires", "second", "third")
+	o.flight.deliveries[0].deadline = time.Now()
+	for o.lost == 0 {
+		o.resume()
+	}
+	o.write("fourth")
+	o.leader.Start()
+	o.expect(1, "stored", "second", "third", "fourth")
+}
+
+func TestRecordsThatHaveHadALeaderExpireTogether(t *testing.T) {
+	o := newOutage(t, nil)
+	o.write("old", "young")
+	old := o.flight.deliveries[0]
+	o.leader.Start()
+	for o.flight.leaderless(old) {
+		o.flight.client.ForceMetadataRefresh()
+		time.Sleep(10 * time.Millisecond)
+	}
+	old.deadline = time.Now().Add(-time.Second)
+	o.flight.expire(time.Now())
+	o.expect(0, "stored", "old", "young")
+}
+
+// No response would report a batch that has grown past the topic's limit.
+func TestUnacknowledgedRecordsDoNotJoinTheWaitingOnes(t *testing.T) {
+	o := newOutage(t, map[string]string{"acks": "0"})
+	for o.flight.empty() {
+		o.write("may go into the closed connection")
+	}
+	o.flight.deliveries[0].deadline = time.Now().Add(500 * time.Millisecond)
+	o.write("next")
+	if o.lost != 1 || len(o.flight.deliveries) != 1 {
+		t.Errorf("%d records are lost and %d wait, want 1 and 1", o.lost, len(o.flight.deliveries))
+	}
+}
+
+// While its container starts, Docker's port forwarder accepts connections and closes them.
+func TestProducerOutlastsARestartBehindAPortForwarder(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1))
+	settings := admin.NewSettings(admin.ConsoleProducer, nil, map[string]string{"retry.backoff.ms": "1", "retry.backoff.max.ms": "10"})
+	sender, err := newSender(settings, []string{c.BootstrapServers()}, io.Discard, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer sender.close()
-	if _, err := kadm.NewClient(sender.large).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
+	var closed atomic.Int32
+	sender.options = append(sender.options, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if conn, err := c.DialContext(ctx, network, addr); err == nil {
+			return conn, nil
+		}
+		conn, forwarder := net.Pipe()
+		go func() {
+			defer forwarder.Close()
+			_, _ = forwarder.Read(make([]byte, 1024))
+			closed.Add(1)
+		}()
+		return conn, nil
+	}))
+	if err := sender.connect(); err != nil {
 		t.Fatal(err)
 	}
-	send := func(value string) { sender.send([]*kgo.Record{{Topic: "t", Value: []byte(value)}}) }
-	leader := c.Leader("t", 0)
-	send("stored")
-	leader.Stop()
-
-	send("expires")
-	send("second")
-	send("third")
-	sender.flight.deliveries[0].deadline = time.Now()
-	for sender.lost == 0 {
-		sender.resume()
+	o := outage{t, sender, c, c.Brokers()[0]}
+	o.write("first")
+	o.leader.Stop()
+	done := make(chan struct{}, 1)
+	go func() {
+		o.write("second")
+		done <- struct{}{}
+	}()
+	for closed.Load() < 30 && len(done) == 0 {
+		time.Sleep(10 * time.Millisecond)
 	}
-	send("fourth")
-	leader.Start()
-	sender.finish()
-
-	var got []string
-	for _, r := range c.Records("t") {
-		got = append(got, string(r.Value))
-	}
-	if want := []string{"stored", "second", "third", "fourth"}; sender.lost != 1 || !slices.Equal(got, want) {
-		t.Errorf("%d records are lost, and the topic has %q; want 1 and %q", sender.lost, got, want)
-	}
+	o.leader.Start()
+	<-done
+	o.expect(0, "first", "second")
 }

@@ -26,10 +26,10 @@ var retriedPartition = regexp.MustCompile(`(\d+)\{(?:move:|retrying@[-\d,]+\((\w
 // countedError returns the error of a name if it uses up a retry, and otherwise nil.
 func (f *flight) countedError(name string) error {
 	counted := []*kerr.Error{kerr.NotEnoughReplicas}
-	if !f.settings.Idempotent() {
+	if f.settings.RetryCanDuplicate() {
 		counted = append(counted, kerr.RequestTimedOut, kerr.NotEnoughReplicasAfterAppend, kerr.KafkaStorageError)
 	}
-	if !f.settings.Idempotent() && !f.settings.Is("acks", "1") { // a leader can resign while it waits for its followers
+	if f.settings.RetryCanDuplicate() && !f.settings.Is("acks", "1") { // a leader can resign while it waits for its followers
 		counted = append(counted, kerr.NotLeaderForPartition)
 	}
 	for _, err := range counted {
@@ -61,7 +61,7 @@ func (f *flight) Log(_ kgo.LogLevel, message string, attributes ...any) {
 // OnBrokerRead implements kgo.HookBrokerRead. It counts a lost Produce response against the
 // partitions of that broker.
 func (f *flight) OnBrokerRead(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
-	if err == nil || key != kmsg.Produce.Int16() || f.settings.Idempotent() || f.settings.Is("acks", "0") {
+	if err == nil || key != kmsg.Produce.Int16() || !f.settings.RetryCanDuplicate() {
 		return
 	}
 	f.mu.Lock()

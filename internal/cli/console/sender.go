@@ -18,7 +18,7 @@ import (
 //
 //   - A record may exceed batch.size. It goes through a second client.
 //   - A batch that is too large for the topic is split, and a refused batch does not fail later ones.
-//   - A broker that is down uses up no retries.
+//   - A broker that is down uses up no retries, even if a port forwarder accepts its connections.
 //   - A topic may be deleted and created again.
 //
 // It sends one chunk of records at a time, so that what it sends again stays in order.
@@ -42,7 +42,7 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, inter
 	}
 	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size"), unacknowledged: settings.Is("acks", "0")}
 	s.flight = &flight{settings: settings, stderr: stderr, interrupted: interrupted}
-	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1),
+	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(),
 		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s.flight, admin.NewOutage(stderr)), kgo.WithLogger(s.flight))
 	s.options = opts
 	return s, s.connect()
@@ -131,8 +131,9 @@ func (s *sender) deliver(chunk []*kgo.Record) {
 		s.deliverHalves(chunk)
 		return
 	}
-	if s.clientFor(chunk) != s.flight.client {
-		s.finish() // nothing orders the two clients
+	// Nothing orders the two clients. With acks=0, the chunk would join the waiting records in one large batch.
+	if s.clientFor(chunk) != s.flight.client || s.unacknowledged {
+		s.finish()
 	}
 	s.settle(s.tryCurrentTopic(s.clientFor(chunk), chunk))
 }
