@@ -25,10 +25,9 @@ func TestConsoleProducerLimitsRetriesThatCanDuplicate(t *testing.T) {
 		"no retry after a lost response":     {noRetry, ottlatest.Fault{LoseResponse: true}, 1, `did not respond.*\n1 of 1 records`},
 		"three retries after lost responses": {notIdempotent, ottlatest.Fault{LoseResponse: true}, 4, `did not respond.*\n1 of 1 records`},
 		"no retry after a timeout":           {noRetry, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 1}, 0, `REQUEST_TIMED_OUT\)\n1 of 1 records`},
-		"no retry after a resignation":       {noRetry, ottlatest.Fault{Error: "NOT_LEADER_OR_FOLLOWER", Count: 1}, 0, `NOT_LEADER.*\n1 of 1 records`},
 		"the third retry":                    {notIdempotent, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 3}, 1, ""},
 		"no fourth retry":                    {notIdempotent, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 4}, 0, `1 of 1 records`},
-		"acks=1 was not appended":            {noRetry + " --request-required-acks 1", ottlatest.Fault{Error: "NOT_LEADER_OR_FOLLOWER", Count: 2}, 1, ""},
+		"a batch that was not appended":      {noRetry, ottlatest.Fault{Error: "NOT_LEADER_OR_FOLLOWER", Count: 2}, 1, ""},
 		"idempotent after timeouts":          {"", ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 5}, 1, ""},
 		"idempotent after lost responses":    {"", ottlatest.Fault{LoseResponse: true, Count: 5}, 1, ""},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,7 +17,7 @@ type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 type watchedConn struct {
 	net.Conn
 	received net.Conn // a pipe, because reads need deadlines
-	readErr  error    // set before the pipe ends
+	readErr  atomic.Pointer[error]
 }
 
 func watchConnections(dial dialFunc) dialFunc {
@@ -30,19 +31,33 @@ func watchConnections(dial dialFunc) dialFunc {
 		go func() {
 			defer sink.Close()
 			defer conn.Close()
-			_, c.readErr = io.Copy(sink, conn)
+			if _, err := io.Copy(sink, conn); err != nil {
+				c.readErr.Store(&err)
+			}
 		}()
 		return c, nil
 	}
 }
 
-// Read returns the connection's own error, such as a TLS alert, where the pipe has only an EOF.
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.received.Read(p)
-	if errors.Is(err, io.EOF) && c.readErr != nil {
-		return n, c.readErr
+	return n, c.cause(err)
+}
+
+func (c *watchedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	return n, c.cause(err)
+}
+
+// cause replaces an error with the one that closed the connection, such as a TLS alert.
+func (c *watchedConn) cause(err error) error {
+	if errors.Is(err, io.ErrClosedPipe) {
+		return net.ErrClosed // which franz-go retries
 	}
-	return n, err
+	if readErr := c.readErr.Load(); err != nil && readErr != nil {
+		return *readErr
+	}
+	return err
 }
 
 func (c *watchedConn) SetReadDeadline(t time.Time) error { return c.received.SetReadDeadline(t) }

@@ -31,6 +31,7 @@ type flight struct {
 	deliveries []*delivery
 	unassigned int             // records that wait for the topic's metadata
 	assigned   chan struct{}   // closed when no record waits
+	withheld   map[int32]bool  // see withholdLeaderless; nil unless acks is 0
 	failures   map[int32]int64 // of each partition's oldest batch, counted against retries
 }
 
@@ -43,7 +44,7 @@ type delivery struct {
 	deadline time.Time
 
 	assigned bool
-	broker   int32 // the leader when it was assigned
+	broker   int32 // the leader when it was assigned; negative for a bootstrap broker
 	done     bool
 	err      error
 }
@@ -57,7 +58,7 @@ var (
 	errNoMetadata      = errors.New("the topic does not exist, or no broker responded within max.block.ms")
 	errInterrupted     = errors.New("interrupted while the topic did not exist, or no broker responded")
 	errDeliveryTimeout = errors.New("no acknowledgement arrived within delivery.timeout.ms")
-	errRequeued        = errors.New("an older record of the partition has timed out")
+	errRequeued        = errors.New("the record was not sent, and waits for another attempt")
 )
 
 // try produces records once. It returns the deliveries that have ended, also those of earlier chunks.
@@ -85,6 +86,11 @@ func (f *flight) produce(client *kgo.Client, chunk []*kgo.Record) {
 	for _, d := range added[len(added)-len(chunk):] {
 		d.deadline = deadline
 	}
+	if len(f.withheld) > 0 {
+		f.client.ForceMetadataRefresh()
+		time.Sleep(checkInterval)
+		f.noteLongWait(time.Now())
+	}
 }
 
 // add renews the requeued deliveries, appends those of a chunk, and returns both.
@@ -104,6 +110,9 @@ func (f *flight) add(client *kgo.Client, chunk []*kgo.Record) (added []*delivery
 		d := newDelivery(r, time.Time{})
 		f.deliveries = append(f.deliveries, d)
 		added = append(added, d)
+	}
+	if f.settings.Is("acks", "0") {
+		f.withheld = map[int32]bool{}
 	}
 	f.client = client
 	f.unassigned = len(added)
@@ -166,7 +175,25 @@ func (f *flight) OnProduceRecordPartitioned(r *kgo.Record, broker int32) {
 	d := deliveryOf(r)
 	d.assigned = true
 	d.broker = broker
+	if f.withheld != nil {
+		f.withholdLeaderless(d)
+	}
 	f.countAssigned()
+}
+
+// withholdLeaderless cancels a record whose partition has no leader, and the chunk's later records for
+// it. franz-go may send them to a bootstrap broker, and with acks=0 no response would report their
+// loss. Their time counts from the input, because small chunks wait one after another.
+func (f *flight) withholdLeaderless(d *delivery) {
+	if d.broker >= 0 && !f.leaderless(d) && !f.withheld[d.record.Partition] {
+		return
+	}
+	f.withheld[d.record.Partition] = true
+	if time.Since(d.record.Timestamp) > f.timeout("delivery.timeout.ms") {
+		d.cancel(errDeliveryTimeout)
+	} else {
+		d.cancel(errRequeued)
+	}
 }
 
 func (f *flight) countAssigned() {

@@ -21,8 +21,8 @@ import (
 type outage struct {
 	*testing.T
 	*sender
-	cluster *ottlatest.Cluster
-	leader  *ottlatest.Node
+	cluster       *ottlatest.Cluster
+	leader, other *ottlatest.Node
 }
 
 func newOutage(t *testing.T, props map[string]string) outage {
@@ -36,12 +36,46 @@ func newOutage(t *testing.T, props map[string]string) outage {
 	if _, err := kadm.NewClient(sender.large).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
-	o := outage{t, sender, c, c.Leader("t", 0)}
+	o := outage{t, sender, c, c.Leader("t", 0), c.Brokers()[0]}
+	if o.other.ID() == o.leader.ID() {
+		o.other = c.Brokers()[1]
+	}
+	o.awaitLeader()
 	o.write("stored")
 	o.finish()
 	c.AwaitRecords("t", 1)
 	o.leader.Stop()
 	return o
+}
+
+// awaitLeader returns when the leader serves the partition. With acks=0, an earlier write would be lost.
+func (o outage) awaitLeader() {
+	client, err := kgo.NewClient(kgo.SeedBrokers(o.leader.Addr()), kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		o.Fatal(err)
+	}
+	defer client.Close()
+	for ; ; time.Sleep(10 * time.Millisecond) {
+		ends, _ := kadm.NewClient(client).ListEndOffsets(o.Context(), "t")
+		if end, listed := ends.Lookup("t", 0); listed && end.Err == nil {
+			return
+		}
+	}
+}
+
+// reconnect replaces the clients with ones that have never known the leader.
+func (o outage) reconnect() {
+	o.Helper()
+	o.options = append(o.options, kgo.SeedBrokers(o.other.Addr()))
+	for leader := o.leader.ID(); leader >= 0; time.Sleep(10 * time.Millisecond) {
+		if err := o.connect(); err != nil {
+			o.Fatal(err)
+		}
+		metadata, err := kadm.NewClient(o.small).Metadata(o.Context(), "t")
+		if err == nil {
+			leader = metadata.Topics["t"].Partitions[0].Leader
+		}
+	}
 }
 
 func (o outage) write(values ...string) {
@@ -91,13 +125,32 @@ func TestRecordsThatHaveHadALeaderExpireTogether(t *testing.T) {
 // No response would report a batch that has grown past the topic's limit.
 func TestUnacknowledgedRecordsDoNotJoinTheWaitingOnes(t *testing.T) {
 	o := newOutage(t, map[string]string{"acks": "0"})
-	for o.flight.empty() {
-		o.write("may go into the closed connection")
-	}
-	o.flight.deliveries[0].deadline = time.Now().Add(500 * time.Millisecond)
+	o.reconnect()
+	o.write("first")
+	o.flight.deliveries[0].record.Timestamp = time.Now().Add(500*time.Millisecond - o.flight.timeout("delivery.timeout.ms"))
 	o.write("next")
 	if o.lost != 1 || len(o.flight.deliveries) != 1 {
 		t.Errorf("%d records are lost and %d wait, want 1 and 1", o.lost, len(o.flight.deliveries))
+	}
+}
+
+func TestProducerThatStartsWithoutALeaderLosesNothing(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"acks", "retries"} {
+		t.Run(key+"=0", func(t *testing.T) {
+			o := newOutage(t, map[string]string{key: "0"})
+			o.reconnect()
+			o.write("waits")
+			o.resume()
+			if o.flight.empty() {
+				t.Fatal("the record does not wait")
+			}
+			o.leader.Start()
+			o.awaitLeader()
+			o.finish()
+			o.cluster.AwaitRecords("t", 2)
+			o.expect(0, "stored", "waits")
+		})
 	}
 }
 
@@ -127,7 +180,7 @@ func TestProducerOutlastsARestartBehindAPortForwarder(t *testing.T) {
 	if err := sender.connect(); err != nil {
 		t.Fatal(err)
 	}
-	o := outage{t, sender, c, c.Brokers()[0]}
+	o := outage{t, sender, c, c.Brokers()[0], nil}
 	o.write("first")
 	o.leader.Stop()
 	done := make(chan struct{}, 1)

@@ -19,17 +19,18 @@ import (
 
 var errNoResponse = errors.New("the broker did not respond, and no retry is left")
 
-// retriedPartition matches a partition in franz-go's summary of a Produce response, the only place
-// where the library reports retried errors. A "move" is NOT_LEADER_OR_FOLLOWER with a new leader.
-var retriedPartition = regexp.MustCompile(`(\d+)\{(?:move:|retrying@[-\d,]+\((\w+):)`)
+// retriedPartition matches a partition, its base offset and its error in franz-go's summary of a Produce
+// response, the only place where the library reports retried errors. A "move" has no error's name; it is
+// NOT_LEADER_OR_FOLLOWER with a new leader.
+var retriedPartition = regexp.MustCompile(`(\d+)\{(?:retrying|move:[-\d:]+)@(-?\d+),\d+(?:\((\w+):)?`)
 
 // countedError returns the error of a name if it uses up a retry, and otherwise nil.
-func (f *flight) countedError(name string) error {
+func (f *flight) countedError(name string, appended bool) error {
 	counted := []*kerr.Error{kerr.NotEnoughReplicas}
 	if f.settings.RetryCanDuplicate() {
 		counted = append(counted, kerr.RequestTimedOut, kerr.NotEnoughReplicasAfterAppend, kerr.KafkaStorageError)
 	}
-	if f.settings.RetryCanDuplicate() && !f.settings.Is("acks", "1") { // a leader can resign while it waits for its followers
+	if f.settings.RetryCanDuplicate() && appended { // a leader can resign while it waits for its followers
 		counted = append(counted, kerr.NotLeaderForPartition)
 	}
 	for _, err := range counted {
@@ -52,7 +53,8 @@ func (f *flight) Log(_ kgo.LogLevel, message string, attributes ...any) {
 	defer f.mu.Unlock()
 	for _, match := range retriedPartition.FindAllStringSubmatch(fmt.Sprint(attributes...), -1) {
 		partition, _ := strconv.ParseInt(match[1], 10, 32)
-		if err := f.countedError(cmp.Or(match[2], kerr.NotLeaderForPartition.Message)); err != nil {
+		appended := match[2] != "-1"
+		if err := f.countedError(cmp.Or(match[3], kerr.NotLeaderForPartition.Message), appended); err != nil {
 			f.countFailure(int32(partition), err)
 		}
 	}
