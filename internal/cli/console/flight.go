@@ -88,7 +88,7 @@ func (f *flight) produce(client *kgo.Client, chunk []*kgo.Record) {
 	}
 	if len(f.withheld) > 0 {
 		f.client.ForceMetadataRefresh()
-		time.Sleep(checkInterval)
+		time.Sleep(checkInterval) // the client fails withheld records at once, so the retries would spin
 		f.noteLongWait(time.Now())
 	}
 }

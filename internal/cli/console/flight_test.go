@@ -48,6 +48,15 @@ func newOutage(t *testing.T, props map[string]string) outage {
 	return o
 }
 
+func (o outage) until(what string, condition func() bool) {
+	o.Helper()
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			o.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
 // awaitLeader returns when the leader serves the partition. With acks=0, an earlier write would be lost.
 func (o outage) awaitLeader() {
 	client, err := kgo.NewClient(kgo.SeedBrokers(o.leader.Addr()), kgo.MetadataMinAge(10*time.Millisecond))
@@ -55,27 +64,24 @@ func (o outage) awaitLeader() {
 		o.Fatal(err)
 	}
 	defer client.Close()
-	for ; ; time.Sleep(10 * time.Millisecond) {
+	o.until("the leader", func() bool {
 		ends, _ := kadm.NewClient(client).ListEndOffsets(o.Context(), "t")
-		if end, listed := ends.Lookup("t", 0); listed && end.Err == nil {
-			return
-		}
-	}
+		end, listed := ends.Lookup("t", 0)
+		return listed && end.Err == nil
+	})
 }
 
 // reconnect replaces the clients with ones that have never known the leader.
 func (o outage) reconnect() {
 	o.Helper()
 	o.options = append(o.options, kgo.SeedBrokers(o.other.Addr()))
-	for leader := o.leader.ID(); leader >= 0; time.Sleep(10 * time.Millisecond) {
+	o.until("metadata without a leader", func() bool {
 		if err := o.connect(); err != nil {
 			o.Fatal(err)
 		}
 		metadata, err := kadm.NewClient(o.small).Metadata(o.Context(), "t")
-		if err == nil {
-			leader = metadata.Topics["t"].Partitions[0].Leader
-		}
-	}
+		return err == nil && metadata.Topics["t"].Partitions[0].Leader < 0
+	})
 }
 
 func (o outage) write(values ...string) {
@@ -113,10 +119,10 @@ func TestRecordsThatHaveHadALeaderExpireTogether(t *testing.T) {
 	o.write("old", "young")
 	old := o.flight.deliveries[0]
 	o.leader.Start()
-	for o.flight.leaderless(old) {
+	o.until("the client to know the leader", func() bool {
 		o.flight.client.ForceMetadataRefresh()
-		time.Sleep(10 * time.Millisecond)
-	}
+		return !o.flight.leaderless(old)
+	})
 	old.deadline = time.Now().Add(-time.Second)
 	o.flight.expire(time.Now())
 	o.expect(0, "stored", "old", "young")
@@ -188,9 +194,7 @@ func TestProducerOutlastsARestartBehindAPortForwarder(t *testing.T) {
 		o.write("second")
 		done <- struct{}{}
 	}()
-	for closed.Load() < 30 && len(done) == 0 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	o.until("30 closed connections", func() bool { return closed.Load() >= 30 || len(done) > 0 })
 	o.leader.Start()
 	<-done
 	o.expect(0, "first", "second")
