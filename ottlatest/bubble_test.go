@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/ottla-io/ottla/ottlatest"
@@ -234,4 +235,27 @@ func TestBubbleDemotedBrokerLeadsNoNewPartition(t *testing.T) {
 			c.AwaitISR("refunds", partition, c.Brokers()...)
 		}
 	}, ottlatest.Brokers(3))
+}
+
+// A broker that lags still has the deleted topic of that name. A franz-go client that learns its id
+// fails every write with UNKNOWN_TOPIC_ID.
+func TestBubbleRecreatedTopicIsKnownToAllBrokers(t *testing.T) {
+	bubble(t, func(t *testing.T, c *ottlatest.Cluster) {
+		lagging := c.Brokers()[2]
+		lagging.CutOff(c.ActiveController())
+		client := connect(t, c)
+		deleted, err := (&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("orders")}}, TimeoutMillis: 1000}).
+			RequestWith(t.Context(), client.SeedBrokers()[0])
+		must(t, err)
+		defer time.AfterFunc(time.Second, lagging.Reconnect).Stop()
+		c.CreateTopic("orders", 1)
+
+		for i, broker := range client.SeedBrokers() {
+			resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}}).RequestWith(t.Context(), broker)
+			must(t, err)
+			if got := resp.Topics[0]; got.ErrorCode != 0 || got.TopicID == deleted.Topics[0].TopicID {
+				t.Errorf("broker %d has the deleted topic or none: %+v", i+1, got)
+			}
+		}
+	}, ottlatest.Brokers(3), ottlatest.Controllers(1))
 }

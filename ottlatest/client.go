@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // versions holds the version of each request that the client sends. All identify topics by name.
@@ -116,7 +117,8 @@ func (c *Cluster) bestBroker() (*Node, error) {
 
 // partition is the metadata of a partition.
 type partition struct {
-	topic string
+	topic   string
+	topicID uuid.UUID
 	protocol.MetadataResponsePartition
 }
 
@@ -137,7 +139,7 @@ func (k *client) partitionsAt(n *Node, topic string) ([]partition, error) {
 	}
 	partitions := make([]partition, len(resp.Topics[0].Partitions))
 	for _, p := range resp.Topics[0].Partitions {
-		partitions[p.PartitionIndex] = partition{topic, p}
+		partitions[p.PartitionIndex] = partition{topic, resp.Topics[0].TopicId, p}
 	}
 	return partitions, nil
 }

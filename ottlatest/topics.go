@@ -8,6 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // CreateTopic creates a topic with up to three replicas on responsive brokers. It returns when all
@@ -27,15 +28,16 @@ func (c *Cluster) createTopic(t topic) error {
 	k := c.newClient()
 	defer k.close()
 	brokers, err := c.responsiveBrokers()
+	var id uuid.UUID
 	if err == nil {
-		err = k.requestTopic(brokers, t)
+		id, err = k.requestTopic(brokers, t)
 	}
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", t.name, err)
 	}
 	return c.retry("wait for topic "+t.name, func() error {
 		for _, n := range brokers {
-			if err := k.checkUsable(n, t); err != nil {
+			if err := k.checkUsable(n, t, id); err != nil {
 				return err
 			}
 		}
@@ -43,7 +45,8 @@ func (c *Cluster) createTopic(t topic) error {
 	})
 }
 
-func (k *client) requestTopic(brokers []*Node, t topic) error {
+// requestTopic creates a topic and returns its id.
+func (k *client) requestTopic(brokers []*Node, t topic) (uuid.UUID, error) {
 	wanted := protocol.CreateTopicsRequestCreatableTopic{
 		Name: t.name, NumPartitions: int32(t.partitions), ReplicationFactor: int16(min(3, len(brokers))),
 	}
@@ -60,9 +63,10 @@ func (k *client) requestTopic(brokers []*Node, t topic) error {
 	req.Topics = append(req.Topics, wanted)
 	resp, err := send[*protocol.CreateTopicsResponse](k, brokers[0], req)
 	if err != nil {
-		return err
+		return uuid.UUID{}, err
 	}
-	return responseError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	created := resp.Topics[0]
+	return created.TopicId, responseError(created.ErrorCode, created.ErrorMessage)
 }
 
 // assignReplicas places the replicas of a new topic round-robin.
@@ -78,7 +82,7 @@ func assignReplicas(brokers []*Node, partitions, replicas int) []protocol.Create
 }
 
 // checkUsable returns why clients cannot use a new topic through a broker yet, or nil.
-func (k *client) checkUsable(n *Node, t topic) error {
+func (k *client) checkUsable(n *Node, t topic, id uuid.UUID) error {
 	partitions, err := k.partitionsAt(n, t.name)
 	if err != nil {
 		return err
@@ -87,6 +91,9 @@ func (k *client) checkUsable(n *Node, t topic) error {
 		return fmt.Errorf("node %d knows %d partitions of %s", n.ID(), len(partitions), t.name)
 	}
 	for _, p := range partitions {
+		if p.topicID != id {
+			return fmt.Errorf("node %d has a topic %s with the id %s, not %s", n.ID(), t.name, p.topicID, id)
+		}
 		if p.LeaderId < 0 || len(p.IsrNodes) != len(p.ReplicaNodes) {
 			return fmt.Errorf("node %d, %s: leader %d, ISR %v, replicas %v", n.ID(), p, p.LeaderId, p.IsrNodes, p.ReplicaNodes)
 		}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
@@ -69,9 +68,9 @@ const threeInSync = `Isr: \d+,\d+,\d+`
 // Each step follows from the output of the one before it.
 func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 	s, third := newSiteOfThree(t)
-	s.run(topicsLine+"--delete --topic orders\n"+topicsLine+"--create --topic orders", 0)
-	s.client = newClient(t, s.cluster, kgo.MetadataMinAge(20*time.Millisecond))
-	s.produce("orders", "x=2")
+	s.run(topicsLine+"--delete --topic orders", 0)
+	s.cluster.CreateTopic("orders", 1)
+	s.cluster.Produce("orders", ottlatest.Record{Key: []byte("x"), Value: []byte("2")})
 	s.backUp()
 	third.Stop()
 	const choice = `(--at \S+)  orders, .*, 3 offsets, \d+ bytes; then it was deleted`
