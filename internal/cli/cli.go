@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/serve"
 )
@@ -19,17 +21,23 @@ import (
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
 // 0 for success, 1 for everything else, as Kafka's tools do.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	ctx, stop := watchSignals(needsCleanup(args))
-	defer stop()
-	return run(ctx, args, stdin, stdout, stderr)
+	return execute(signalContext, args, stdin, stdout, stderr)
+}
+
+// contextFor returns the context in which a tool runs, and a function that releases it.
+type contextFor func(tool string) (ctx context.Context, stop func())
+
+// signalContext is the contextFor of a process. The server handles signals itself, and would miss
+// one that a context had caught before that.
+func signalContext(tool string) (ctx context.Context, stop func()) {
+	if tool == "server" {
+		return context.Background(), func() {}
+	}
+	return watchSignals(needsCleanup(tool))
 }
 
 // needsCleanup reports whether the tool has throttles to remove or a group to leave before it exits.
-func needsCleanup(args []string) bool {
-	tool := kafkaTool(args[0])
-	if tool == "" && len(args) > 1 {
-		tool = args[1]
-	}
+func needsCleanup(tool string) bool {
 	return slices.Contains([]string{"rebalance", "console-consumer", "console-share-consumer", "consumer-perf-test"}, tool)
 }
 
@@ -62,7 +70,7 @@ func watchSignals(cleansUp bool) (ctx context.Context, stop func()) {
 	}
 }
 
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	s := &command.Streams{In: stdin, Out: stdout, Err: stderr}
 	serve.RegisterConfigProviders()
 	rest := args[1:]
@@ -100,6 +108,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		rest = append(strings.Fields(cmd.CommandPath())[1:], toolArgs...)
 	}
 	root.SetArgs(rest)
+	ctx, stop := newContext(toolOf(cmd))
+	defer stop()
 	cmd, err = root.ExecuteContextC(ctx)
 	if s.HelpError != nil {
 		return command.Report(s, cmd, s.HelpError)
@@ -108,6 +118,14 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return 1
 	}
 	return command.Report(s, cmd, err)
+}
+
+// toolOf returns the name of the top-level command that cmd belongs to.
+func toolOf(cmd *cobra.Command) string {
+	for cmd.HasParent() && cmd.Parent().HasParent() {
+		cmd = cmd.Parent()
+	}
+	return cmd.Name()
 }
 
 // missingScript says what to do instead of calling a script of Kafka that Ottla does not stand in for.

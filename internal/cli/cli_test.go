@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"context"
+	"io"
 	"strings"
 	"testing"
 )
@@ -17,4 +19,9 @@ func TestNoBrokersAreAnError(t *testing.T) {
 			t.Errorf("%v ends with %d: %s%s", args, code, out.String(), errs.String())
 		}
 	}
+}
+
+// run is Main with a context in place of signals.
+func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	return execute(func(string) (context.Context, func()) { return ctx, func() {} }, args, stdin, stdout, stderr)
 }

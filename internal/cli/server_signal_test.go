@@ -27,7 +27,7 @@ func TestSignalWhileServerBegins(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	arrived := make(chan os.Signal, 1) // as in Main, so that the signal ends no process
+	arrived := make(chan os.Signal, 1) // so that the signal ends no process
 	signal.Notify(arrived, syscall.SIGTERM)
 	defer signal.Stop(arrived)
 	ended := make(chan int)

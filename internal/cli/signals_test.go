@@ -4,11 +4,13 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -61,6 +63,24 @@ func TestCleanupSurvivesALostTerminal(t *testing.T) {
 		must(stdin.Close())
 		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
 			t.Errorf("after %v, the tool ended with %v", first, err)
+		}
+	}
+}
+
+// A signal that a context catches before the server has its own handler would be lost.
+func TestOnlyTheServerHasNoSignalContext(t *testing.T) {
+	for line, want := range map[string]bool{
+		"ottla server": false, "ottla --log-level debug server": false, "/bin/kafka-server-start.sh": false,
+		"ottla": true, "ottla backup run": true, "ottla topics --topic server": true,
+	} {
+		var got bool
+		execute(func(tool string) (context.Context, func()) {
+			ctx, stop := signalContext(tool)
+			got = ctx.Done() != nil
+			return ctx, stop
+		}, strings.Fields(line+" --help"), nil, io.Discard, io.Discard)
+		if got != want {
+			t.Errorf("%s: a context catches signals: %t", line, got)
 		}
 	}
 }
