@@ -3,6 +3,8 @@ package applications
 import (
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -127,4 +129,24 @@ func TestConsoleProducerCountsTheRecordsOfAnOfflinePartition(t *testing.T) {
 	if !strings.HasSuffix(h.stderr.String(), "delivery.timeout.ms\n2 of 4 records were not acknowledged\n") {
 		t.Errorf("the producer printed:\n%s", h.stderr)
 	}
+}
+
+// No response tells a producer with acks=0 of a new leader. The former one only closes the connection.
+func TestConsoleProducerFollowsTheLeaderWithoutAcks(t *testing.T) {
+	s := newShell(t, ottlatest.Brokers(2))
+	stdin, _, exit := s.startProducer("--request-required-acks 0")
+	former := s.cluster.Leader("t", 0)
+	next := 3 - former.ID()
+	plan := filepath.Join(t.TempDir(), "plan.json")
+	if err := os.WriteFile(plan, fmt.Appendf(nil, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[%d]}]}`, next), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.run("reassign-partitions --execute --reassignment-json-file "+plan, "", "")
+	s.cluster.AwaitISR("t", 0, s.cluster.Node(next))
+	s.until("a record at the new leader", func() bool {
+		fmt.Fprintln(stdin, "later")
+		return len(s.cluster.Records("t")) > 1
+	})
+	stdin.Close()
+	<-exit
 }

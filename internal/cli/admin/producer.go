@@ -40,6 +40,9 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	if !idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
+	if s.Is("acks", "0") {
+		opts = append(opts, kgo.WithHooks(new(refreshOnDisconnect)))
+	}
 	if s.role == ConsoleProducer {
 		return opts, nil
 	}
