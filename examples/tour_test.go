@@ -111,6 +111,9 @@ func walk(t *testing.T, dir string, steps []step) {
 		if folder, ok := strings.CutPrefix(s.command, "ls "); ok { // leader epochs are written behind
 			fmt.Fprintf(&script, "until [ -e %s/leader-epoch-checkpoint ]; do sleep 0.1; done\n", folder)
 		}
+		if strings.Contains(s.command, "topics --describe") { // the broker learns of a topic a moment after its creation
+			fmt.Fprintf(&script, "until %s >/dev/null; do sleep 0.1; done\n", s.command)
+		}
 		fmt.Fprintf(&script, "{ %s\n} >out.%d 2>&1\n", s.command, i)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"crypto/rand"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +31,18 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
+// settle waits until the broker at an address has applied all earlier changes: it makes one more, and waits for that.
+func settle(ts *testscript.TestScript, _ bool, args []string) {
+	configs := []string{"configs", "--bootstrap-server", args[0], "--client", rand.Text()}
+	ts.Check(ts.Exec("ottla", append(configs, "--alter", "--add-config", "producer_byte_rate=1")...))
+	for began := time.Now(); !strings.Contains(ts.ReadFile("stdout"), "producer_byte_rate"); {
+		ts.Check(ts.Exec("ottla", append(configs, "--describe")...))
+		if time.Since(began) > time.Minute {
+			ts.Fatalf("the broker at %s does not apply a change", args[0])
+		}
+	}
+}
+
 // docs is the folder of the manual.
 var docs, _ = filepath.Abs("../../docs")
 
@@ -43,6 +57,7 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"doc":        readDoc,
 			"eventually": eventually,
+			"settle":     settle,
 			// envsubst puts the values of variables into files.
 			"envsubst": func(ts *testscript.TestScript, _ bool, args []string) {
 				for _, name := range args {

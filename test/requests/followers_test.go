@@ -70,10 +70,12 @@ func TestFollowersThatLie(t *testing.T) {
 	n.eventually("broker 2", func() bool { return len(n.metadata(9, metadataRequest(false)).Brokers) == 2 })
 	created := n.tryCreate(false, assigned("t", map[int32][]int32{0: {2, 1}})).Topics[0]
 	is(t, "create", created.ErrorCode, 0)
+	n.eventually("topic", func() bool { return n.metadata(9, metadataRequest(false, "t")).Topics[0].ErrorCode == 0 })
 	b.beat(true) // the other one leads, in epoch 1
 	b.beat(false)
 	const alone = "leader 1 epoch 1 isr [1]"
 	n.eventually("leader", func() bool { return n.isr("t") == alone })
+	n.eventually("broker 2 again", func() bool { return len(n.metadata(9, metadataRequest(false)).Brokers) == 2 })
 	n.eventually("records", func() bool { return n.produce("t", 0, batch(5)).ErrorCode == 0 })
 
 	type request = protocol.FetchRequest

@@ -117,7 +117,8 @@ func (w *world) must(req protocol.Request, version int16) (resp protocol.Respons
 	return resp
 }
 
-// ensureTopic creates a topic unless it exists, and waits until the broker leads it.
+// ensureTopic creates a topic unless it exists, and waits until the broker leads it and the
+// controller's authorizer knows its id.
 func (w *world) ensureTopic(name string) {
 	v := variant{topics: []string{name}}
 	create := w.request(protocol.KeyCreateTopics, 7, v).(*protocol.CreateTopicsRequest)
@@ -125,6 +126,14 @@ func (w *world) ensureTopic(name string) {
 	if t := w.send("broker", "admin", create, 7).(*protocol.CreateTopicsResponse).Topics[0]; t.ErrorCode == 0 {
 		w.ids[name] = t.TopicId
 		w.must(w.request(protocol.KeyFetch, 13, v), 13)
+		denied := &protocol.DeleteTopicsRequest{Topics: []protocol.DeleteTopicsRequestDeleteTopicState{{TopicId: t.TopicId}}}
+		eventually(w.t, "the controller knows "+name, func() error {
+			resp, ok := w.send("controller", "TDescribe", denied, 6).(*protocol.DeleteTopicsResponse)
+			if !ok || resp.Responses[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
+				return fmt.Errorf("%+v", resp)
+			}
+			return nil
+		})
 	}
 }
 

@@ -72,6 +72,7 @@ func TestAnIncompleteTopicHoldsBackOnlyOneCheckpoint(t *testing.T) {
 	s.run(backUp+" --once\n"+backUp+" --once", 0)
 	complete := s.lastTime("audit")
 	second.Stop()
+	s.settle()
 	s.produce("logs", "a=1")
 	s.runUntil(backUp, listLine+" --checkpoints", "\n4 ")
 	s.run(topicsLine+"--delete --topic logs\n"+topicsLine+"--create --topic other --replica-assignment 1", 0)
@@ -121,6 +122,7 @@ func TestRestoreNamesAMinISRThatTheRunningBrokersCannotMeet(t *testing.T) {
 	s, third := newSiteOfThree(t)
 	s.run("ottla configs --alter --topic orders --add-config min.insync.replicas=3"+atCluster, 0)
 	third.Stop()
+	s.settle()
 	s.backUp()
 	line := restoreLine + "--rename orders=copy"
 	lower := s.advice(s.run(line+" --dry-run", 0), `(ottla configs .*=2)`)
@@ -132,6 +134,7 @@ func TestRestoreRefusesGroupsWhileACoordinatorIsDown(t *testing.T) {
 	s, second := newSiteOfTwo(t)
 	s.backUp()
 	second.Stop()
+	s.settle()
 	s.eventually(topicsLine+"--describe --topic __consumer_offsets", "Leader: none")
 	line := restoreLine + "--rename orders=copy --timeout 20s "
 	s.run(line+"--groups .* --dry-run", 1, "has no leader", "--groups ''")
@@ -164,6 +167,7 @@ func TestRestoreRefusesGroupsIfTheOffsetsTopicCannotBeCreated(t *testing.T) {
 func TestRestoreNamesACoordinatorThatCannotCommit(t *testing.T) {
 	s, third := newSiteOfThree(t)
 	third.Stop()
+	s.settle()
 	line := restoreLine + "--rename orders=copy --groups .* --dry-run"
 	const warning = "has fewer in-sync replicas than"
 	if strings.Contains(s.run(line, 0), warning) {

@@ -55,6 +55,7 @@ type site struct {
 	admin   *kadm.Client
 	dir     string
 	words   []string // pairs of a word of the manual and its replacement
+	changes int      // that settle has made
 }
 
 func securedCluster(t *testing.T, options ...ottlatest.Option) *ottlatest.Cluster {
@@ -114,11 +115,29 @@ func (s *site) run(lines string, code int, texts ...string) (output string) {
 			s.Fatalf("%s\nexit code %d, want %d:\n%s", line, got, code, out)
 		}
 		s.Log(line + "\n" + out)
+		if changesMetadata.MatchString(line) {
+			s.settle()
+		}
 	}
 	if i := slices.IndexFunc(texts, func(text string) bool { return !strings.Contains(output, text) }); i >= 0 {
 		s.Fatalf("the output lacks %q", texts[i])
 	}
 	return output
+}
+
+var changesMetadata = regexp.MustCompile(`^ottla (topics|configs) .*--(create|delete|alter) `)
+
+// settle waits until each running broker has applied all earlier changes: it makes one more, and waits for that.
+func (s *site) settle() {
+	s.Helper()
+	s.changes++
+	setting := fmt.Sprint("log.cleaner.backoff.ms=", 15000+s.changes)
+	s.eventually("ottla configs --alter --broker-defaults --add-config "+setting+atCluster, "Completed")
+	for _, broker := range s.cluster.Brokers() {
+		if broker.Running() {
+			s.eventually(fmt.Sprint("ottla configs --describe --all --broker ", broker.ID(), atCluster), setting)
+		}
+	}
 }
 
 // block returns a code block of a section of the manual.

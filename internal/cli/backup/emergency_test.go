@@ -73,6 +73,7 @@ func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 	s.cluster.Produce("orders", ottlatest.Record{Key: []byte("x"), Value: []byte("2")})
 	s.backUp()
 	third.Stop()
+	s.settle()
 	const choice = `(--at \S+)  orders, .*, 3 offsets, \d+ bytes; then it was deleted`
 	line := restoreLine + "--topics orders "
 	at := s.advice(s.run(line, 1, "delete the topic", "1 offsets"), choice)
@@ -103,6 +104,7 @@ func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
 	s.eventually(line+" --dry-run", "had 3 replicas, and gets 2")
 	out := s.run(line, 0)
 	third.Start()
+	s.settle()
 	s.run(s.advice(out, `run (ottla rebalance .* --execute)`)+" --bootstrap-server kafka-1:9092", 0)
 	s.eventually(topicsLine+"--describe --topic copy", threeInSync)
 }

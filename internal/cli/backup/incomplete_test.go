@@ -108,6 +108,7 @@ const (
 func TestGroupsWithoutACoordinatorDoNotPassForAbsent(t *testing.T) {
 	s, second := newSiteOfTwo(t)
 	second.Stop()
+	s.settle()
 	s.runUntil(runLine+" --once", listLine, "has no leader, so no broker lists its groups")
 	s.run(runLine+" --once --groups= --store file://"+filepath.ToSlash(t.TempDir()), 0)
 	second.Start()
@@ -126,6 +127,7 @@ func TestRestoreTakesNoEarlierCheckpointThatLacksATopic(t *testing.T) {
 	s.cluster.Leader("audit", 0)
 	s.backUp()
 	second.Stop()
+	s.settle()
 	s.run(create+"prices --replica-assignment 1", 0)
 	s.runUntil(runLine, listLine, "prices")
 	second.Start()

@@ -11,10 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/console/shop"
 )
 
 func TestTablesAgreeWithOneMapPerReplica(t *testing.T) {
@@ -132,13 +134,29 @@ func TestFindsWhatAReplicaHasMissed(t *testing.T) {
 	removeBatches(t, stale, "committed", 1)
 	removeBatches(t, stale, "compacted", valueAndTombstone(t, plain)...)
 	stale.Start()
-	for _, topic := range append(topics, "__transaction_state") {
-		c.AwaitISR(topic, 0, c.Brokers()...)
-	}
+	awaitFullISRs(t, plain)
 	expect(t, c, "--topic deleted", 1, "deleted-0 differs in its table. Keys: 1.", "broker 3 has offset 0", "broker 1 has no value")
 	expect(t, c, "", 1, "aborted-0 differs in its table. Keys: 1.\n  \"k\": ",
 		"committed-0 differs: broker 3 has a transaction open since offset 0,", "Partitions: 2 equal, 3 different, 0 not compared.")
 	expect(t, c, "--topic missing", 1, `no topic matches "missing"`)
+}
+
+// awaitFullISRs waits until each broker sees all replicas in sync, because the command can ask any of them.
+func awaitFullISRs(t *testing.T, client *kgo.Client) {
+	for _, broker := range client.SeedBrokers() {
+		shop.Eventually(t, func() error {
+			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), broker)
+			if err != nil {
+				return err
+			}
+			for _, topic := range resp.Topics {
+				if p := topic.Partitions[0]; len(p.ISR) < len(p.Replicas) {
+					return fmt.Errorf("%s has the ISR %v", *topic.Topic, p.ISR)
+				}
+			}
+			return nil
+		})
+	}
 }
 
 // valueAndTombstone returns the offsets of the key k in the topic compacted, between which a marker may lie.
