@@ -27,10 +27,10 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 // contextFor returns the context in which a tool runs, and a function that releases it.
 type contextFor func(tool string) (ctx context.Context, stop func())
 
-// signalContext is the contextFor of a process. The server handles signals itself, and would miss
-// one that a context had caught before that.
+// signalContext is the contextFor of a process. A server, which container also starts, handles signals
+// itself, and would miss one that a context had caught before that.
 func signalContext(tool string) (ctx context.Context, stop func()) {
-	if tool == "server" {
+	if tool == "server" || tool == "container" {
 		return context.Background(), func() {}
 	}
 	return watchSignals(needsCleanup(tool))

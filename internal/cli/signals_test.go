@@ -71,6 +71,7 @@ func TestCleanupSurvivesALostTerminal(t *testing.T) {
 func TestOnlyTheServerHasNoSignalContext(t *testing.T) {
 	for line, want := range map[string]bool{
 		"ottla server": false, "ottla --log-level debug server": false, "/bin/kafka-server-start.sh": false,
+		"ottla container launch": false, "ottla container strimzi": false,
 		"ottla": true, "ottla backup run": true, "ottla topics --topic server": true,
 	} {
 		var got bool
