@@ -134,7 +134,7 @@ func TestConsoleProducerCountsTheRecordsOfAnOfflinePartition(t *testing.T) {
 // No response tells a producer with acks=0 of a new leader. The former one only closes the connection.
 func TestConsoleProducerFollowsTheLeaderWithoutAcks(t *testing.T) {
 	s := newShell(t, ottlatest.Brokers(2))
-	stdin, _, exit := s.startProducer("--request-required-acks 0")
+	stdin, stderr, exit := s.startProducer("--request-required-acks 0")
 	former := s.cluster.Leader("t", 0)
 	next := 3 - former.ID()
 	plan := filepath.Join(t.TempDir(), "plan.json")
@@ -148,5 +148,7 @@ func TestConsoleProducerFollowsTheLeaderWithoutAcks(t *testing.T) {
 		return len(s.cluster.Records("t")) > 1
 	})
 	stdin.Close()
-	<-exit
+	if code := <-exit; code != 0 {
+		t.Errorf("the producer exits with %d:\n%s", code, stderr)
+	}
 }

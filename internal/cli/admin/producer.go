@@ -51,9 +51,11 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	} else if s.Long(inFlightKey) != 5 {
 		s.ignore(inFlightKey, "an idempotent producer always allows 5 requests")
 	}
+	if !s.Is("acks", "0") { // no response could use up a retry, but franz-go also counts failed connections
+		opts = append(opts, kgo.RecordRetries(int(s.Long("retries"))))
+	}
 	return append(opts,
 		kgo.ProducerLinger(min(s.Millis("linger.ms"), time.Minute)),
-		kgo.RecordRetries(int(s.Long("retries"))),
 		kgo.RecordDeliveryTimeout(max(s.Millis("delivery.timeout.ms"), time.Second)),
 		kgo.MaxBufferedBytes(int(s.Long("buffer.memory"))),
 	), nil
