@@ -126,7 +126,7 @@ func (w *world) ensureTopic(name string) {
 	if t := w.send("broker", "admin", create, 7).(*protocol.CreateTopicsResponse).Topics[0]; t.ErrorCode == 0 {
 		w.ids[name] = t.TopicId
 		w.must(w.request(protocol.KeyFetch, 13, v), 13)
-		denied := &protocol.DeleteTopicsRequest{Topics: []protocol.DeleteTopicsRequestDeleteTopicState{{TopicId: t.TopicId}}}
+		denied := &protocol.DeleteTopicsRequest{Topics: []protocol.DeleteTopicsRequestDeleteTopicState{{TopicId: t.TopicId}}, TimeoutMs: 30_000}
 		eventually(w.t, "the controller knows "+name, func() error {
 			resp, ok := w.send("controller", "TDescribe", denied, 6).(*protocol.DeleteTopicsResponse)
 			if !ok || resp.Responses[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
