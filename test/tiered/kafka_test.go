@@ -63,7 +63,7 @@ func TestMixedWithKafka(t *testing.T) {
 	c.awaitISR(2)
 	timestamps := c.verify()
 	ofKafka := c.describe(timestamps)
-	if o := c.offset(-3); o.Offset < 0 || o.Timestamp == slices.Max(timestamps) {
+	if o := c.awaitOffset(-3); o.Timestamp == slices.Max(timestamps) {
 		t.Errorf("Kafka's maximum timestamp is not that of the local segments: %+v", o)
 	}
 	c.servers[0].Stop(t)
@@ -88,11 +88,20 @@ func TestMixedWithKafka(t *testing.T) {
 	})
 }
 
+// awaitOffset retries ListOffsets until it finds an offset. On a busy machine, Kafka's can fail.
+func (c *cluster) awaitOffset(timestamp int64) (o kadm.ListedOffset) {
+	await(c, fmt.Sprint("ListOffsets finds the time ", timestamp), func() bool {
+		o = c.offset(timestamp)
+		return o.Offset >= 0
+	})
+	return o
+}
+
 // describe lists the leader's producers and its responses to ListOffsets.
 func (c *cluster) describe(timestamps []int64) string {
 	var b strings.Builder
 	for _, timestamp := range []int64{-2, -3, -4, -5, -6, 0, timestamps[len(timestamps)/3], timestamps[len(timestamps)*2/3]} {
-		o := c.offset(timestamp)
+		o := c.awaitOffset(timestamp)
 		fmt.Fprintf(&b, "time %d: offset %d, epoch %d, time %d\n", timestamp, o.Offset, o.LeaderEpoch, o.Timestamp)
 	}
 	producers, err := c.admin.DescribeProducers(c.deadline(), kadm.TopicsSet{name: {0: {}}})
