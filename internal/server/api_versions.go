@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -30,8 +31,8 @@ func validSoftware(req *protocol.ApiVersionsRequest) bool {
 // that the client expects (KIP-1242).
 //
 // Errors: INVALID_REQUEST for a malformed software name or version, or if only one of cluster id
-// and node id is set; REBOOTSTRAP_REQUIRED if the client expects another broker; and
-// UNSUPPORTED_VERSION, in a version 0 response, for an unknown version.
+// and node id is set; REBOOTSTRAP_REQUIRED if the client expects another broker, which also closes the
+// connection; and UNSUPPORTED_VERSION, in a version 0 response, for an unknown version.
 func (v *versionsHandler) ApiVersions(
 	ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse),
 ) {
@@ -41,6 +42,10 @@ func (v *versionsHandler) ApiVersions(
 	}
 	if err := v.validate(ctx.APIVersion, req); err != nil {
 		resp.ErrorCode = err.Code
+		if conn, ok := ctx.Conn.(*connection); ok && errors.Is(err, kerr.RebootstrapRequired) {
+			// A Java consumer never closes its coordinator's connection after this error, and waits on it for good.
+			conn.closeAfterResponses()
+		}
 		respond(resp)
 		return
 	}

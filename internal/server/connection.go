@@ -259,6 +259,13 @@ func (conn *connection) onWritten(c *call, now time.Duration) {
 	}
 }
 
+// closeAfterResponses closes the connection once no call is in flight. Call it before the last response.
+func (conn *connection) closeAfterResponses() {
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	conn.closeWhenDone = true
+}
+
 // closeFor implements rpc.Context.CloseConn.
 func (conn *connection) closeFor(reason string) { conn.drop(reason, nil) }
 

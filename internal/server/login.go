@@ -158,9 +158,7 @@ func (conn *connection) rejectLogin(reason error, afterDelay func()) {
 	conn.login.state = rejected
 	conn.endExchange()
 	conn.logFailedLogin(reason)
-	conn.mu.Lock()
-	conn.closeWhenDone = true
-	conn.mu.Unlock()
+	conn.closeAfterResponses()
 	conn.server.env.AfterFunc(conn.login.profile.FailureDelay, afterDelay)
 }
 
