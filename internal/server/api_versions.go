@@ -43,7 +43,7 @@ func (v *versionsHandler) ApiVersions(
 	if err := v.validate(ctx.APIVersion, req); err != nil {
 		resp.ErrorCode = err.Code
 		if conn, ok := ctx.Conn.(*connection); ok && errors.Is(err, kerr.RebootstrapRequired) {
-			// A Java consumer never closes its coordinator's connection after this error, and waits on it for good.
+			// A Java consumer would keep its coordinator's connection after this error, and stall on it.
 			conn.closeAfterResponses()
 		}
 		respond(resp)
