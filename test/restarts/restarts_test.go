@@ -48,14 +48,15 @@ func TestSafeToStopABroker(t *testing.T) {
 	expect(t, 1, "cluster safe-to-stop"+at, "", "--id")
 
 	expect(t, 0, "topics --create --topic single --replica-assignment 2"+at, "")
-	shop.Eventually(t, func() error { return try(1, check+"2", "", "single-0: broker 2 has the only replica") })
+	shop.Eventually(t, func() error { return try(0, "topics --describe --topic single"+at, "", "Leader: 2") })
+	expect(t, 1, check+"2", "", "single-0: broker 2 has the only replica")
 	expect(t, 0, check+"2 --ignore-topic sin.*", "", "ignored partitions need the node: single-0")
 
 	c.Node(3).Stop()
-	shop.Eventually(t, func() error {
-		return try(1, check+"1", "", "orders-0: min.insync.replicas is 2, and 1 would be in sync; waiting for broker 3")
-	})
-	shop.Eventually(t, func() error { return try(0, check+"3", "") })
+	c.AwaitISR("orders", 0, c.Node(1), c.Node(2))
+	shop.Eventually(t, func() error { return try(0, "topics --describe --under-replicated-partitions"+at, "", "orders") })
+	expect(t, 0, check+"3", "")
+	expect(t, 1, check+"1", "", "orders-0: min.insync.replicas is 2, and 1 would be in sync; waiting for broker 3")
 	waited := make(chan error)
 	go func() { waited <- try(0, check+"1 --wait", "", "Node 1 is safe to stop.") }()
 	c.Node(3).Start()

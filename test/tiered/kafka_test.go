@@ -62,7 +62,7 @@ func TestMixedWithKafka(t *testing.T) {
 	c.servers[1] = c.nodes[1].Start(t)
 	c.awaitISR(2)
 	timestamps := c.verify()
-	ofKafka := c.describe(timestamps)
+	ofKafka := c.describe(timestamps, c.awaitOffset)
 	if o := c.awaitOffset(-3); o.Timestamp == slices.Max(timestamps) {
 		t.Errorf("Kafka's maximum timestamp is not that of the local segments: %+v", o)
 	}
@@ -70,7 +70,7 @@ func TestMixedWithKafka(t *testing.T) {
 	c.servers[0] = c.nodes[0].Start(t)
 	c.lead(0)
 	c.verify()
-	if ofOttla := c.describe(timestamps); ofOttla != ofKafka {
+	if ofOttla := c.describe(timestamps, c.offset); ofOttla != ofKafka {
 		t.Errorf("on the same directory Kafka says\n%s\nand Ottla\n%s", ofKafka, ofOttla)
 	}
 	serve(1, "an empty Ottla broker has rebuilt its state from Kafka's objects, and reads them")
@@ -98,10 +98,10 @@ func (c *cluster) awaitOffset(timestamp int64) (o kadm.ListedOffset) {
 }
 
 // describe lists the leader's producers and its responses to ListOffsets.
-func (c *cluster) describe(timestamps []int64) string {
+func (c *cluster) describe(timestamps []int64, listOffset func(int64) kadm.ListedOffset) string {
 	var b strings.Builder
 	for _, timestamp := range []int64{-2, -3, -4, -5, -6, 0, timestamps[len(timestamps)/3], timestamps[len(timestamps)*2/3]} {
-		o := c.awaitOffset(timestamp)
+		o := listOffset(timestamp)
 		fmt.Fprintf(&b, "time %d: offset %d, epoch %d, time %d\n", timestamp, o.Offset, o.LeaderEpoch, o.Timestamp)
 	}
 	producers, err := c.admin.DescribeProducers(c.deadline(), kadm.TopicsSet{name: {0: {}}})
