@@ -18,6 +18,10 @@ func TestAClientOfAnotherNodeIsDisconnected(t *testing.T) {
 		p := n.dial()
 		is(t, "the right node", expect(p, servertest.ClusterID, 1), kerr.None)
 		is(t, "another node", expect(p, cluster, node), kerr.RebootstrapRequired.Code)
-		p.closed("another node")
+		if *kafka { // Kafka keeps the connection
+			p.open("another node")
+		} else {
+			p.closed("another node")
+		}
 	}
 }
