@@ -47,7 +47,7 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 		kgo.BrokerMaxReadBytes(maxFrameBytes), // a response has at least one batch, however large
 		kgo.FetchMaxBytes(int32(min(s.Long("fetch.max.bytes"), maxFrameBytes))),
 		kgo.FetchMinBytes(int32(s.Long("fetch.min.bytes"))),
-		kgo.FetchMaxWait(max(s.Millis("fetch.max.wait.ms"), 10*time.Millisecond)),
+		kgo.FetchMaxWait(s.Millis("fetch.max.wait.ms")),
 	}
 	if s.Bool("allow.auto.create.topics") {
 		opts = append(opts, kgo.AllowAutoTopicCreation())
@@ -71,27 +71,28 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 func (s *Settings) groupOptions() []kgo.Opt {
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(s.String("group.id")),
-		kgo.RebalanceTimeout(max(s.Millis("max.poll.interval.ms"), minTimeout)),
+		kgo.RebalanceTimeout(s.Millis("max.poll.interval.ms")),
 		kgo.OnOffsetsFetched(s.resetPositions),
 	}
 	if id := s.String("group.instance.id"); id != "" {
 		opts = append(opts, kgo.InstanceID(id))
 	}
 	if s.Bool("enable.auto.commit") {
-		opts = append(opts, kgo.AutoCommitMarks(), kgo.AutoCommitInterval(max(s.Millis("auto.commit.interval.ms"), minTimeout)))
+		opts = append(opts, kgo.AutoCommitMarks(), kgo.AutoCommitInterval(s.Millis("auto.commit.interval.ms")))
 	} else {
+		s.Ignore("auto.commit.interval.ms", "enable.auto.commit is false")
 		opts = append(opts, kgo.DisableAutoCommit())
 	}
 	if s.Is("group.protocol", "classic") {
-		s.ignore("group.remote.assignor", "it needs group.protocol=consumer")
+		s.Ignore("group.remote.assignor", "it needs group.protocol=consumer")
 		return append(opts,
 			kgo.Balancers(balancers(s.String("partition.assignment.strategy"))...),
-			kgo.SessionTimeout(max(s.Millis("session.timeout.ms"), minTimeout)),
+			kgo.SessionTimeout(s.Millis("session.timeout.ms")),
 			kgo.HeartbeatInterval(s.Millis("heartbeat.interval.ms")),
 		)
 	}
 	for _, key := range []string{"partition.assignment.strategy", "session.timeout.ms", "heartbeat.interval.ms"} {
-		s.ignore(key, "it needs group.protocol=classic")
+		s.Ignore(key, "it needs group.protocol=classic")
 	}
 	balancer := kgo.StickyBalancer() // which asks the coordinator for its uniform assignor
 	if s.Is("group.remote.assignor", "range") {
@@ -210,7 +211,7 @@ func listedOffset(offsets kadm.ListedOffsets, topic string, partition int32) (in
 // Commit commits the marked records at the end of a run, also after a signal. It does nothing
 // without a group, or with enable.auto.commit=false.
 func (s *Settings) Commit(ctx context.Context, client *kgo.Client) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.Millis("default.api.timeout.ms"), 10*time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Millis("default.api.timeout.ms"))
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
 		return fmt.Errorf("commit the group's offsets: %w", err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -33,7 +32,7 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	opts := []kgo.Opt{
 		kgo.RequiredAcks(acks),
 		kgo.ProducerBatchCompression(codecs[strings.ToLower(s.String("compression.type"))]),
-		kgo.ProduceRequestTimeout(max(s.Millis("request.timeout.ms"), minTimeout)),
+		kgo.ProduceRequestTimeout(s.Millis("request.timeout.ms")),
 		kgo.RecordPartitioner(s.partitioner()),
 		kgo.AllowAutoTopicCreation(),
 	}
@@ -41,6 +40,7 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
 	if s.Is("acks", "0") {
+		s.Ignore("retries", "a broker reports no errors with acks=0")
 		opts = append(opts, kgo.WithHooks(new(refreshOnDisconnect)))
 	}
 	if s.role == ConsoleProducer {
@@ -49,14 +49,14 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	if !idempotent {
 		opts = append(opts, kgo.MaxProduceRequestsInflightPerBroker(int(s.Long(inFlightKey))))
 	} else if s.Long(inFlightKey) != 5 {
-		s.ignore(inFlightKey, "an idempotent producer always allows 5 requests")
+		s.Ignore(inFlightKey, "an idempotent producer always allows 5 requests")
 	}
 	if !s.Is("acks", "0") { // no response could use up a retry, but franz-go also counts failed connections
 		opts = append(opts, kgo.RecordRetries(int(s.Long("retries"))))
 	}
 	return append(opts,
-		kgo.ProducerLinger(min(s.Millis("linger.ms"), time.Minute)),
-		kgo.RecordDeliveryTimeout(max(s.Millis("delivery.timeout.ms"), time.Second)),
+		kgo.ProducerLinger(s.Millis("linger.ms")),
+		kgo.RecordDeliveryTimeout(s.Millis("delivery.timeout.ms")),
 		kgo.MaxBufferedBytes(int(s.Long("buffer.memory"))),
 	), nil
 }
@@ -71,6 +71,8 @@ func (s *Settings) RetryCanDuplicate() bool { return !s.Idempotent() && !s.Is("a
 
 func (s *Settings) partitioner() kgo.Partitioner {
 	if s.Is("partitioner.class", roundRobinPartitioner) {
+		s.Ignore("partitioner.adaptive.partitioning.enable", "partitioner.class is set")
+		s.Ignore("partitioner.ignore.keys", "partitioner.class is set")
 		return kgo.RoundRobinPartitioner()
 	}
 	adaptive := s.Bool("partitioner.adaptive.partitioning.enable")

@@ -25,12 +25,12 @@ type Settings struct {
 	given    map[string]string
 	pairs    map[string]string // the part of given that is from the command line
 	defaults map[string]string // of the tool
-	ignored  map[string]string // why a setting of the role has no effect in this run
+	warnings map[string]string // how a setting of the role does not take effect in this run
 }
 
 // NewSettings merges the settings of a file and of the command line, which win.
 func NewSettings(role Role, file, pairs map[string]string) *Settings {
-	s := &Settings{role: role, given: map[string]string{}, pairs: pairs, defaults: map[string]string{}, ignored: map[string]string{}}
+	s := &Settings{role: role, given: map[string]string{}, pairs: pairs, defaults: map[string]string{}, warnings: map[string]string{}}
 	maps.Copy(s.given, file)
 	maps.Copy(s.given, pairs)
 	s.View = func(key string) string {
@@ -57,14 +57,15 @@ func (s *Settings) SetDefault(key, value string) { s.defaults[key] = value }
 // Force sets a value that Kafka's tool takes from a flag even if the flag is absent.
 func (s *Settings) Force(key, value, flag string) {
 	if s.String(key) != value {
-		s.ignore(key, "this tool takes it from --"+flag)
+		s.Ignore(key, "this tool takes it from --"+flag)
 	}
 	s.Set(key, value)
 }
 
-func (s *Settings) ignore(key, reason string) {
+// Ignore prepares a warning if the user has given a setting that has no effect in this run.
+func (s *Settings) Ignore(key, reason string) {
 	if s.Has(key) {
-		s.ignored[key] = reason
+		s.warnings[key] = "is ignored, because " + reason
 	}
 }
 
@@ -106,32 +107,20 @@ func (s *Settings) validate() error {
 	return errors.Join(problems...)
 }
 
-// The limits of franz-go. A value beyond them counts as the limit.
-const (
-	minTimeout    = 100 * time.Millisecond
-	maxTimeout    = 15 * time.Minute
-	minBatchBytes = 512
-	maxFrameBytes = 1 << 30
-)
-
 func clamp[T cmp.Ordered](value, lowest, highest T) T { return min(max(value, lowest), highest) }
 
 func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
 	backoff := s.Millis("retry.backoff.ms")
-	maxBackoff := min(s.Millis("retry.backoff.max.ms"), maxTimeout)
-	idle := s.Millis("connections.max.idle.ms")
-	if idle < 0 {
-		idle = maxTimeout
-	}
+	maxBackoff := s.Millis("retry.backoff.max.ms")
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.ClientID(cmp.Or(s.String("client.id"), "ottla")),
 		kgo.SoftwareNameAndVersion("ottla", command.OttlaVersion()),
 		kgo.DisableClientMetrics(),
 		kgo.DialTimeout(s.Millis("socket.connection.setup.timeout.ms")),
-		kgo.ConnIdleTimeout(clamp(idle, minTimeout, maxTimeout)),
+		kgo.ConnIdleTimeout(s.Millis("connections.max.idle.ms")),
 		kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.MetadataMaxAge(clamp(s.Millis("metadata.max.age.ms"), minTimeout, time.Hour)),
+		kgo.MetadataMaxAge(s.Millis("metadata.max.age.ms")),
 		kgo.RetryBackoffFn(func(tries int) time.Duration {
 			return min(min(backoff, maxBackoff)<<clamp(tries-1, 0, 20), maxBackoff)
 		}),
@@ -139,19 +128,20 @@ func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
 	// franz-go adds this to a request's own timeout. Its default of 10 s stays, because it also
 	// bounds the handshake with a frozen node.
 	if s.Has("request.timeout.ms") && s.role&producers == 0 {
-		opts = append(opts, kgo.RequestTimeoutOverhead(clamp(s.Millis("request.timeout.ms"), minTimeout, maxTimeout)))
+		opts = append(opts, kgo.RequestTimeoutOverhead(s.Millis("request.timeout.ms")))
 	}
 	return opts
 }
 
-// WarnIgnored names the settings that have no effect. Call it after Options, which finds those that
-// depend on others.
+// WarnIgnored names the settings that have no effect, or lie beyond a limit. Call it after Options,
+// which finds those that depend on others.
 func (s *Settings) WarnIgnored(w io.Writer, seeds []string) {
 	if slices.Equal(seeds, []string{DefaultBootstrap}) && !strings.Contains(s.String("bootstrap.servers"), DefaultBootstrap) {
-		s.ignore("bootstrap.servers", "this tool connects to --bootstrap-server, which is "+DefaultBootstrap)
+		s.Ignore("bootstrap.servers", "this tool connects to --bootstrap-server, which is "+DefaultBootstrap)
 	}
-	for _, key := range slices.Sorted(maps.Keys(s.ignored)) {
-		fmt.Fprintf(w, "Warning: %s is ignored, because %s.\n", key, s.ignored[key])
+	s.noteLimits()
+	for _, key := range slices.Sorted(maps.Keys(s.warnings)) {
+		fmt.Fprintf(w, "Warning: %s %s.\n", key, s.warnings[key])
 	}
 	WarnUnused(w, "client settings", s.given, s.pairs, s.takesEffect)
 }

@@ -82,7 +82,7 @@ func (f *flight) produce(client *kgo.Client, chunk []*kgo.Record) {
 		client.Produce(d, d.record, f.end)
 	}
 	f.awaitAssigned(added[0].record.Topic)
-	deadline := time.Now().Add(f.timeout("delivery.timeout.ms"))
+	deadline := time.Now().Add(f.settings.Millis("delivery.timeout.ms"))
 	for _, d := range added[len(added)-len(chunk):] {
 		d.deadline = deadline
 	}
@@ -134,12 +134,10 @@ func deliveryOf(r *kgo.Record) *delivery {
 
 func (d *delivery) requeued() bool { return errors.Is(d.err, errRequeued) }
 
-func (f *flight) timeout(key string) time.Duration { return max(f.settings.Millis(key), time.Second) }
-
 // awaitAssigned waits until all records have a partition, but only briefly after a signal.
 func (f *flight) awaitAssigned(topic string) {
 	notice := time.After(noticeDelay)
-	timeout := time.After(f.timeout("max.block.ms"))
+	timeout := time.After(f.settings.Millis("max.block.ms"))
 	interrupted := f.interrupted
 	cause := errNoMetadata
 	for {
@@ -189,7 +187,7 @@ func (f *flight) withholdLeaderless(d *delivery) {
 		return
 	}
 	f.withheld[d.record.Partition] = true
-	if time.Since(d.record.Timestamp) > f.timeout("delivery.timeout.ms") {
+	if time.Since(d.record.Timestamp) > f.settings.Millis("delivery.timeout.ms") {
 		d.cancel(errDeliveryTimeout)
 	} else {
 		d.cancel(errRequeued)

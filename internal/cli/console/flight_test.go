@@ -133,7 +133,7 @@ func TestUnacknowledgedRecordsDoNotJoinTheWaitingOnes(t *testing.T) {
 	o := newOutage(t, map[string]string{"acks": "0"})
 	o.reconnect()
 	o.write("first")
-	o.flight.deliveries[0].record.Timestamp = time.Now().Add(500*time.Millisecond - o.flight.timeout("delivery.timeout.ms"))
+	o.flight.deliveries[0].record.Timestamp = time.Now().Add(500*time.Millisecond - o.settings.Millis("delivery.timeout.ms"))
 	o.write("next")
 	if o.lost != 1 || len(o.flight.deliveries) != 1 {
 		t.Errorf("%d records are lost and %d wait, want 1 and 1", o.lost, len(o.flight.deliveries))

@@ -95,11 +95,17 @@ type producerRun struct {
 
 func (p *producerRun) options() []kgo.Opt {
 	const batchOverhead = 1024
-	opts := append(admin.BatchLimit(max(p.Long("batch.size"), int64(p.records.largest+batchOverhead))),
+	batchBytes := max(p.Long("batch.size"), int64(p.records.largest+batchOverhead))
+	if batchBytes > p.Long("batch.size") {
+		p.Ignore("batch.size", fmt.Sprintf("this tool needs batches of at least %d bytes for these records", batchBytes))
+	}
+	opts := append(admin.BatchLimit(batchBytes),
 		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.UnknownTopicRetries(20), kgo.MaxBufferedRecords(1<<18))
 	if id := cmp.Or(command.Text(p.cmd, "transactional-id"), p.String("transactional.id")); id != "" || command.Given(p.cmd, "transaction-duration-ms") {
 		p.transaction = time.Duration(p.flag("transaction-duration-ms")) * time.Millisecond
 		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.Millis("transaction.timeout.ms")))
+	} else {
+		p.Ignore("transaction.timeout.ms", "the producer has no transactional id")
 	}
 	return opts
 }

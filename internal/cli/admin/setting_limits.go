@@ -1,0 +1,64 @@
+package admin
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+// The limits of franz-go.
+const (
+	minTimeout    = 100 * time.Millisecond
+	maxTimeout    = 15 * time.Minute
+	minBatchBytes = 512
+	maxFrameBytes = 1 << 30
+)
+
+const unlimited time.Duration = math.MaxInt64
+
+// durationLimits are the ranges that are narrower here than in Java's clients.
+var durationLimits = []struct {
+	key             string
+	roles           Role
+	lowest, highest time.Duration
+}{
+	{"auto.commit.interval.ms", GroupConsumer, minTimeout, unlimited},
+	{"connections.max.idle.ms", allClients, minTimeout, maxTimeout},
+	{"default.api.timeout.ms", GroupConsumer, 0, 10 * time.Second}, // of the last commit, which delays the exit
+	{"delivery.timeout.ms", producers, time.Second, unlimited},
+	{"fetch.max.wait.ms", fetchers, 10 * time.Millisecond, unlimited},
+	{"linger.ms", PerfProducer, 0, time.Minute},
+	{"max.block.ms", ConsoleProducer, time.Second, unlimited},
+	{"max.poll.interval.ms", GroupConsumer, minTimeout, unlimited},
+	{"metadata.max.age.ms", allClients, minTimeout, time.Hour},
+	{"request.timeout.ms", allClients &^ producers, minTimeout, maxTimeout},
+	{"request.timeout.ms", producers, minTimeout, unlimited},
+	{"retry.backoff.max.ms", allClients, 0, maxTimeout},
+	{"session.timeout.ms", GroupConsumer, minTimeout, unlimited},
+}
+
+// Millis returns a duration, or its limit if it lies beyond that.
+func (s *Settings) Millis(key string) time.Duration {
+	value := s.View.Millis(key)
+	for _, limit := range durationLimits {
+		if limit.key != key || limit.roles&s.role == 0 {
+			continue
+		}
+		if value < 0 { // which means never
+			return limit.highest
+		}
+		return clamp(value, limit.lowest, limit.highest)
+	}
+	return value
+}
+
+// noteLimits prepares a warning for each given duration that lies beyond its limit. An invalid value
+// gets an error instead, and an ignored setting keeps its warning.
+func (s *Settings) noteLimits() {
+	for key := range s.given {
+		used := s.Millis(key)
+		if used != s.View.Millis(key) && clientSettings[key].values.contain(s.String(key)) && s.warnings[key] == "" {
+			s.warnings[key] = fmt.Sprintf("is outside the range that this tool supports; it uses %d", used.Milliseconds())
+		}
+	}
+}
