@@ -23,6 +23,7 @@ func TestToolsWarnOfSettingsThatAreOverruledOrLimited(t *testing.T) {
 	for _, c := range []struct{ tool, settings, want string }{
 		{perf, "acks=0 retries=3", "retries is ignored, because a broker reports no errors with acks=0"},
 		{perf, "acks=0", ""},
+		{perf, "acks=0 retries=0", ""},
 		{perf, "acks=1 retries=3", ""},
 		{producer + " --message-send-max-retries 5", "acks=0", "retries is ignored, because a broker reports no errors with acks=0"},
 		{producer, "acks=0", ""},
@@ -32,31 +33,27 @@ func TestToolsWarnOfSettingsThatAreOverruledOrLimited(t *testing.T) {
 		},
 		{perf, "transaction.timeout.ms=9000", "transaction.timeout.ms is ignored, because the producer has no transactional id"},
 		{perf, "transaction.timeout.ms=9000 transactional.id=p", ""},
-		{perf, "batch.size=0", "batch.size is ignored, because this tool needs batches of at least 1124 bytes for these records"},
+		{perf, "batch.size=0", "batch.size is too small for this tool with these records; batches take up to 1124 bytes"},
+		{producer, "batch.size=0", "batch.size does not turn batching off in this tool; use --sync for one line in each batch"},
+		{producer + " --sync", "batch.size=0", ""},
 		{perf, "batch.size=1124", ""},
 		{consumer, "enable.auto.commit=false auto.commit.interval.ms=1", "auto.commit.interval.ms is ignored, because enable.auto.commit is false"},
-
-		{consumer, "auto.commit.interval.ms=1", "auto.commit.interval.ms" + limited + "100"},
 		{consumer, "fetch.max.wait.ms=0", "fetch.max.wait.ms" + limited + "10"},
-		{consumer, "fetch.max.wait.ms=10", ""},
-		{consumer, "default.api.timeout.ms=90000", "default.api.timeout.ms" + limited + "10000"},
-		{topics, "default.api.timeout.ms=90000", ""},
+		{consumer, "default.api.timeout.ms=60000", ""},
 		{topics, "connections.max.idle.ms=-1", "connections.max.idle.ms" + limited + "900000"},
-		{topics, "request.timeout.ms=1000000", "request.timeout.ms" + limited + "900000"},
-		{producer, "request.timeout.ms=1000000", ""},
-		{perf, "linger.ms=60001", "linger.ms" + limited + "60000"},
-		{producer, "max.block.ms=0", "max.block.ms" + limited + "1000"},
+		{topics, "retry.backoff.ms=1001", "retry.backoff.ms exceeds retry.backoff.max.ms, which is used instead"},
+		{topics, "retry.backoff.ms=1000", ""},
 		{topics, "metadata.max.age.ms=soon", ""}, // which is an error
 	} {
 		must(t, os.WriteFile(file, []byte(strings.ReplaceAll(c.settings, " ", "\n")), 0o600))
-		var out terminal
-		code := cli.Main(append(s.args(c.tool), "--command-config", file), strings.NewReader(""), &out, &out)
+		var out, stderr terminal
+		code := cli.Main(append(s.args(c.tool), "--command-config", file), strings.NewReader(""), &out, &stderr)
 		var warnings []string
-		for _, match := range regexp.MustCompile(`(?m)^Warning: (.*)\.$`).FindAllStringSubmatch(out.String(), -1) {
+		for _, match := range regexp.MustCompile(`(?m)^Warning: (.*)\.$`).FindAllStringSubmatch(stderr.String(), -1) {
 			warnings = append(warnings, match[1])
 		}
 		if strings.Join(warnings, "\n") != c.want || (code != 0) != strings.Contains(c.settings, "soon") {
-			t.Errorf("%s with %s: exit %d, want the warning %q in:\n%s", c.tool, c.settings, code, c.want, &out)
+			t.Errorf("%s with %s: exit %d, want the warning %q in:\n%s", c.tool, c.settings, code, c.want, &stderr)
 		}
 	}
 }

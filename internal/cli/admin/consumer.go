@@ -211,7 +211,7 @@ func listedOffset(offsets kadm.ListedOffsets, topic string, partition int32) (in
 // Commit commits the marked records at the end of a run, also after a signal. It does nothing
 // without a group, or with enable.auto.commit=false.
 func (s *Settings) Commit(ctx context.Context, client *kgo.Client) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Millis("default.api.timeout.ms"))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.Millis("default.api.timeout.ms"), 10*time.Second))
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
 		return fmt.Errorf("commit the group's offsets: %w", err)

@@ -40,8 +40,10 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
 	if s.Is("acks", "0") {
-		s.Ignore("retries", "a broker reports no errors with acks=0")
 		opts = append(opts, kgo.WithHooks(new(refreshOnDisconnect)))
+	}
+	if s.Is("acks", "0") && s.Long("retries") > 0 {
+		s.Ignore("retries", "a broker reports no errors with acks=0")
 	}
 	if s.role == ConsoleProducer {
 		return opts, nil

@@ -24,7 +24,6 @@ var durationLimits = []struct {
 }{
 	{"auto.commit.interval.ms", GroupConsumer, minTimeout, unlimited},
 	{"connections.max.idle.ms", allClients, minTimeout, maxTimeout},
-	{"default.api.timeout.ms", GroupConsumer, 0, 10 * time.Second}, // of the last commit, which delays the exit
 	{"delivery.timeout.ms", producers, time.Second, unlimited},
 	{"fetch.max.wait.ms", fetchers, 10 * time.Millisecond, unlimited},
 	{"linger.ms", PerfProducer, 0, time.Minute},
@@ -52,13 +51,17 @@ func (s *Settings) Millis(key string) time.Duration {
 	return value
 }
 
-// noteLimits prepares a warning for each given duration that lies beyond its limit. An invalid value
-// gets an error instead, and an ignored setting keeps its warning.
+// noteLimits prepares a warning for each given duration that lies beyond its limit.
 func (s *Settings) noteLimits() {
+	if s.validate() != nil { // which ends the tool with its own message
+		return
+	}
 	for key := range s.given {
-		used := s.Millis(key)
-		if used != s.View.Millis(key) && clientSettings[key].values.contain(s.String(key)) && s.warnings[key] == "" {
-			s.warnings[key] = fmt.Sprintf("is outside the range that this tool supports; it uses %d", used.Milliseconds())
+		if used := s.Millis(key); used != s.View.Millis(key) {
+			s.Note(key, fmt.Sprintf("is outside the range that this tool supports; it uses %d", used.Milliseconds()))
 		}
+	}
+	if s.role&allClients != 0 && s.Millis("retry.backoff.ms") > s.Millis("retry.backoff.max.ms") {
+		s.Note("retry.backoff.ms", "exceeds retry.backoff.max.ms, which is used instead")
 	}
 }

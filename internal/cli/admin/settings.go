@@ -63,9 +63,13 @@ func (s *Settings) Force(key, value, flag string) {
 }
 
 // Ignore prepares a warning if the user has given a setting that has no effect in this run.
-func (s *Settings) Ignore(key, reason string) {
-	if s.Has(key) {
-		s.warnings[key] = "is ignored, because " + reason
+func (s *Settings) Ignore(key, reason string) { s.Note(key, "is ignored, because "+reason) }
+
+// Note prepares a warning that starts with a setting's name, if the user has given the setting and
+// it has no warning yet.
+func (s *Settings) Note(key, predicate string) {
+	if s.Has(key) && s.warnings[key] == "" {
+		s.warnings[key] = predicate
 	}
 }
 
