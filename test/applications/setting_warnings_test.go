@@ -33,7 +33,7 @@ func TestToolsWarnOfSettingsThatAreOverruledOrLimited(t *testing.T) {
 		},
 		{perf, "transaction.timeout.ms=9000", "transaction.timeout.ms is ignored, because the producer has no transactional id"},
 		{perf, "transaction.timeout.ms=9000 transactional.id=p", ""},
-		{perf, "batch.size=0", "batch.size is too small for this tool with these records; batches take up to 1124 bytes"},
+		{perf, "batch.size=0", "batch.size must exceed the largest record by 1 KiB in this tool; it uses 1124"},
 		{producer, "batch.size=0", "batch.size does not turn batching off in this tool; use --sync for one line in each batch"},
 		{producer + " --sync", "batch.size=0", ""},
 		{perf, "batch.size=1124", ""},
@@ -41,7 +41,7 @@ func TestToolsWarnOfSettingsThatAreOverruledOrLimited(t *testing.T) {
 		{consumer, "fetch.max.wait.ms=0", "fetch.max.wait.ms" + limited + "10"},
 		{consumer, "default.api.timeout.ms=60000", ""},
 		{topics, "connections.max.idle.ms=-1", "connections.max.idle.ms" + limited + "900000"},
-		{topics, "retry.backoff.ms=1001", "retry.backoff.ms exceeds retry.backoff.max.ms, which is used instead"},
+		{topics, "retry.backoff.ms=1001", "retry.backoff.ms exceeds retry.backoff.max.ms; this tool uses 1000"},
 		{topics, "retry.backoff.ms=1000", ""},
 		{topics, "metadata.max.age.ms=soon", ""}, // which is an error
 	} {

@@ -62,6 +62,6 @@ func (s *Settings) noteLimits() {
 		}
 	}
 	if s.role&allClients != 0 && s.Millis("retry.backoff.ms") > s.Millis("retry.backoff.max.ms") {
-		s.Note("retry.backoff.ms", "exceeds retry.backoff.max.ms, which is used instead")
+		s.Note("retry.backoff.ms", fmt.Sprintf("exceeds retry.backoff.max.ms; this tool uses %d", s.Millis("retry.backoff.max.ms").Milliseconds()))
 	}
 }

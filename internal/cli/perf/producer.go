@@ -97,7 +97,7 @@ func (p *producerRun) options() []kgo.Opt {
 	const batchOverhead = 1024
 	batchBytes := max(p.Long("batch.size"), int64(p.records.largest+batchOverhead))
 	if batchBytes > p.Long("batch.size") {
-		p.Note("batch.size", fmt.Sprintf("is too small for this tool with these records; batches take up to %d bytes", batchBytes))
+		p.Note("batch.size", fmt.Sprintf("must exceed the largest record by 1 KiB in this tool; it uses %d", batchBytes))
 	}
 	opts := append(admin.BatchLimit(batchBytes),
 		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.UnknownTopicRetries(20), kgo.MaxBufferedRecords(1<<18))
