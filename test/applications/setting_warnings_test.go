@@ -31,6 +31,10 @@ func TestToolsWarnOfSettingsThatAreOverruledOrLimited(t *testing.T) {
 			producer, "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner partitioner.ignore.keys=true",
 			"partitioner.ignore.keys is ignored, because partitioner.class is set",
 		},
+		{
+			perf, "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner partitioner.adaptive.partitioning.enable=false",
+			"partitioner.adaptive.partitioning.enable is ignored, because partitioner.class is set",
+		},
 		{perf, "transaction.timeout.ms=9000", "transaction.timeout.ms is ignored, because the producer has no transactional id"},
 		{perf, "transaction.timeout.ms=9000 transactional.id=p", ""},
 		{perf, "batch.size=0", "batch.size must exceed the largest record by 1 KiB in this tool; it uses 1124"},
