@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -131,14 +132,18 @@ func (x *exchange) session() (*session, error) {
 func (x *exchange) run(l *lane) {
 	x.lane, x.results, x.pending = l, make(map[share.Key]*partitionResult), 1
 	s, err := x.session()
+	if errors.Is(err, kerr.ShareSessionLimitReached) {
+		x.afterMaxWait(x.retryOpening)
+		return
+	}
 	grows := !x.ackOnly && x.req.ShareSessionEpoch != closeEpoch
 	if err == nil && grows {
 		if err = x.admit(s); err != nil {
 			l.closeSession(s)
 		}
 	}
-	if errors.Is(err, kerr.ShareSessionLimitReached) { // the delay keeps clients from spinning
-		l.queue.After(time.Duration(max(x.req.MaxWaitMs, 0))*time.Millisecond, "share session limit", func() { x.refuse(err) })
+	if errors.Is(err, kerr.ShareSessionLimitReached) {
+		x.afterMaxWait(func() { x.refuse(err) })
 		return
 	} else if err != nil {
 		x.refuse(err)
@@ -161,6 +166,24 @@ func (x *exchange) run(l *lane) {
 		x.startFetch(s)
 	}
 	x.partDone()
+}
+
+// afterMaxWait delays a refusal, which keeps clients from spinning.
+func (x *exchange) afterMaxWait(fn func()) {
+	x.lane.queue.After(time.Duration(max(x.req.MaxWaitMs, 0))*time.Millisecond, "share session limit", fn)
+}
+
+// retryOpening serves a request that found the broker at its limit of sessions, if one has ended since. A new
+// connection can overtake the close of the one that it replaces, because each has its own goroutine.
+func (x *exchange) retryOpening() {
+	l := x.lane
+	hasMovedOn := l.sessions[*x.req.MemberId] != nil
+	if hasMovedOn || l.sessionCount.Load() >= membership.Number(l.host, "", maxSessions) {
+		x.refuse(kerr.ShareSessionLimitReached)
+		return
+	}
+	x.req.MaxWaitMs = 0
+	x.run(l)
 }
 
 func (x *exchange) acknowledge(key share.Key, batches []ackBatch) {
