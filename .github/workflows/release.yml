@@ -10,7 +10,11 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   packages:
+    needs: ci
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
@@ -18,7 +22,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the build compares the tag with the version
           persist-credentials: false
@@ -36,7 +40,7 @@ jobs:
           version=$(cat internal/cli/command/VERSION)
           awk -v version="$version" '/^## / { wanted = $2 == version; next } wanted' CHANGELOG.md >notes.md
           test -s notes.md
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: |
@@ -52,7 +56,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - name: Create the draft

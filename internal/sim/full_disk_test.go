@@ -233,8 +233,9 @@ func TestFullDisk(t *testing.T) {
 
 // TestFullDiskSeeds fills and frees random disks and kills brokers while a client writes.
 func TestFullDiskSeeds(t *testing.T) {
-	for seed := range uint64(number(t, "OTTLA_SIM_SEEDS", 2)) {
-		r := newDiskRun(t, seed+1, []string{"internal.segment.bytes=100000"})
+	first := uint64(number(t, "OTTLA_SIM_FIRST", 1))
+	for seed := first; seed < first+uint64(number(t, "OTTLA_SIM_SEEDS", 2)); seed++ {
+		r := newDiskRun(t, seed, []string{"internal.segment.bytes=100000"})
 		r.RunFor(6 * time.Second)
 		for range 8 {
 			m := r.Brokers()[r.Workload.IntN(3)]

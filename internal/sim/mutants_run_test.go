@@ -4,16 +4,20 @@ package sim
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // TestMutants builds the simulator once with all mutants disabled, and enables one at a time. Each
@@ -21,20 +25,35 @@ import (
 //
 //	go test -tags mutants -run 'TestMutants$/Composed' -timeout 0 -v ./internal/sim
 func TestMutants(t *testing.T) {
+	began := time.Now()
 	binary := buildMutants(t)
+	isLate := func() bool { return *huntFor > 0 && time.Since(began) > *huntFor }
+	var hunts []func()
 	for _, test := range slices.Sorted(maps.Keys(mutantsByTest)) {
-		h := &hunt{binary: binary, test: test}
-		t.Run(test, func(t *testing.T) {
-			t.Parallel()
-			for _, m := range mutantsByTest[test] {
-				t.Run(m.name, func(t *testing.T) {
-					t.Parallel()
-					h.find(t, m.name)
-				})
-			}
+		h := &hunt{binary: binary, test: test, isLate: isLate}
+		for _, m := range mutantsByTest[test] {
+			hunts = append(hunts, func() { t.Run(test+"/"+m.name, func(t *testing.T) { h.find(t, m.name) }) })
+		}
+	}
+	var running sync.WaitGroup
+	lanes := make(chan struct{}, runtime.GOMAXPROCS(0))
+	for n, i := range rand.New(rand.NewPCG(*huntOrder, 0)).Perm(len(hunts)) {
+		lanes <- struct{}{}
+		if n >= cap(lanes) && isLate() {
+			break
+		}
+		running.Go(func() {
+			hunts[i]()
+			<-lanes
 		})
 	}
+	running.Wait()
 }
+
+var (
+	huntOrder = flag.Uint64("order", 0, "the seed that shuffles the mutants")
+	huntFor   = flag.Duration("for", 0, "leave the mutants undecided that are not found after this time; 0: decide all")
+)
 
 // seedsPerRun is how many seeds one process plays.
 const seedsPerRun = 5
@@ -62,6 +81,7 @@ var rareMutants = map[string]int{
 // hunt searches for the mutants of one test.
 type hunt struct {
 	binary, test string
+	isLate       func() bool
 	sound        sync.Map // the first seeds of the runs that have passed without a mutant
 }
 
@@ -77,7 +97,10 @@ func (h *hunt) find(t *testing.T, name string) {
 	for first := 1; first <= seeds; first += seedsPerRun {
 		firsts = append(firsts, first)
 	}
-	for _, first := range firsts {
+	for i, first := range firsts {
+		if i > 0 && h.isLate() {
+			t.Skipf("the time is over after %d runs", i)
+		}
 		out, failed := h.run(name, first)
 		if !failed {
 			continue

@@ -1,0 +1,79 @@
+# shellcheck shell=bash
+# Sourced by .ci/run, .ci/release and .ci/search: declares, lists and runs their steps.
+
+steps=()
+declare -A about
+
+# step NAME TEXT declares a step, whose code is the function step_NAME.
+step() {
+	steps+=("$1")
+	about[$1]=$2
+}
+
+# select_steps [--list | --help | NAME...] sets the array selected, to all steps by default.
+select_steps() {
+	local name
+	case ${1:-} in
+	--list)
+		for name in "${steps[@]}"; do printf '%-12s %s\n' "$name" "${about[$name]}"; done
+		exit
+		;;
+	-h | --help)
+		usage
+		exit
+		;;
+	'') set -- "${steps[@]}" ;;
+	esac
+	for name in "$@"; do
+		if [ -z "${about[$name]:-}" ]; then
+			echo "There is no step $name; .ci/${0##*/} --list names the steps." >&2
+			exit 2
+		fi
+	done
+	selected=("$@")
+}
+
+# usage prints the script's first comment.
+usage() { sed -n '/^#!\|^# shellcheck/d; /^#/!q; s/^# \?//p' ".ci/${0##*/}"; }
+
+# skip ends a step that has checked nothing.
+skip() {
+	echo "Skipped: $1"
+	touch "$work/skipped"
+	exit 0
+}
+
+# note TEXT prints a line, and repeats it after the summary.
+note() { echo "$1" | tee -a "$work/notes"; }
+
+# run_steps runs the selected steps, also after a failure, prints a summary and exits. The steps share the directory $work.
+run_steps() {
+	local start code result summary='' status=0
+	work=$(mktemp -d)
+	trap 'rm -rf "$work"' EXIT
+	trap 'exit 130' INT
+	for position in "${!selected[@]}"; do
+		current=${selected[position]}
+		printf '\n== %s: %s\n' "$current" "${about[$current]}"
+		start=$SECONDS
+		set +e # on the left of ||, bash would ignore the step's own set -e
+		(
+			set -e
+			"step_$current"
+		)
+		code=$?
+		set -e
+		result=passed
+		if [ $code != 0 ]; then
+			result=FAILED
+			status=1
+		elif [ -e "$work/skipped" ]; then
+			result=skipped
+			rm "$work/skipped"
+		fi
+		summary+=$(printf '%-12s %-7s %5d s' "$current" $result $((SECONDS - start)))$'\n'
+	done
+	printf '\n== Summary of %s\n%s%-20s %5d s\n' "$(git describe --always --dirty)" "$summary" total $SECONDS
+	[ ! -e "$work/notes" ] || cat "$work/notes"
+	exit $status
+}

@@ -1,0 +1,52 @@
+name: Search
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+    inputs:
+      minutes:
+        description: How long to search, at most 300 minutes
+        default: "60"
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v7
+        with:
+          go-version-file: go.mod
+      - run: .ci/search "$MINUTES"
+        env:
+          MINUTES: ${{ inputs.minutes || 300 }}
+      - name: Make a patch of the failing seeds and fuzz inputs
+        if: failure()
+        run: |
+          git add --all
+          git diff --cached --binary >/tmp/findings.patch
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: findings
+          path: |
+            /tmp/findings.patch
+            /tmp/ottla-churn*/**/*.pprof
+
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v7
+        with:
+          go-version-file: go.mod
+      - run: go tool -modfile=tools/go.mod govulncheck ./...

@@ -1,0 +1,9 @@
+package raft_test
+
+import (
+	"testing"
+
+	"github.com/ottla-io/ottla/test/findings"
+)
+
+func TestFindings(t *testing.T) { findings.Replay(t) }
