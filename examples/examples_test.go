@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestLedger(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	prints(t, "01-ledger/run.sh",
 		`^Created topic orders\.$`,
@@ -26,6 +28,7 @@ func TestLedger(t *testing.T) {
 }
 
 func TestElection(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	prints(t, "02-election/run.sh",
 		`^Created topic before\.$`, `^## kill -9 the leader, 10[123]$`, `^Created topic after\.$`,
@@ -62,6 +65,7 @@ func prints(t *testing.T, script string, lines ...string) {
 // The frozen broker is fenced by two records, the partition's first. The session of 9 s began with a heartbeat up to 2 s before it froze, and
 // is looked at every eighth of it; a busy machine adds to that.
 func TestFencing(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	trackSources(t)
 	out, err := exec.Command("bash", "04-fencing/run.sh").CombinedOutput()

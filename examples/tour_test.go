@@ -81,7 +81,7 @@ func installOttla(t *testing.T, dir string) {
 	t.Helper()
 	trackSources(t)
 	binary := filepath.Join(dir, "binary")
-	if out, err := exec.Command("go", "build", "-o", binary, "../cmd/ottla").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "run", "-exec", "cp", "../cmd/ottla", binary).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	addrs, err := real.FreeAddrs(2)

@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // The sick broker leads one partition and follows two. The lag time is too long to end the outage, so
 // only its demotion can.
 func TestWritesOutliveAHungDisk(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.Topic("orders", 3), ottlatest.Setting("min.insync.replicas", "2"),
 		ottlatest.Setting("replica.lag.time.max.ms", "600000"))

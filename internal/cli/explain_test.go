@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // A cluster that runs is asked over the wire, a quorum that lost its majority controller by controller. What is said of partitions and brokers in
 // all kinds of trouble is in sim/testdata/explain.
 func TestExplainRunning(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Controllers(3), ottlatest.Topic("orders", 2))
 	var controllers []string

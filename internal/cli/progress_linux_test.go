@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // onTerminal runs a tool with standard error on a pseudo-terminal. It interrupts the tool when the
@@ -56,6 +57,7 @@ func onTerminal(t *testing.T, interruptAt string, args ...string) (code int, std
 }
 
 func TestWaitAndProgressBars(t *testing.T) {
+	thorough.Only(t)
 	c := ottlatest.Start(t, ottlatest.Brokers(2), ottlatest.Setting("replica.fetch.backoff.ms", "50"))
 	server, plan := "--bootstrap-server="+c.Node(1).Addr(), filepath.Join(t.TempDir(), "plan.json")
 	ottla(t, "topics", server, "--create", "--topic", "orders", "--replica-assignment", "1")

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // countedStore counts the reads of each object.
@@ -181,6 +182,7 @@ func TestBackupRestoreAdvisesAGroupThatHasStartedEarly(t *testing.T) {
 
 // The records exceed the restore's memory, and every object has some of a partition that nobody fetches.
 func TestBackupRestoreGoesOnWithoutAnOfflinePartition(t *testing.T) {
+	thorough.Only(t)
 	const records = 20
 	r := newBackupRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2, Settings: []string{"default.replication.factor=1"}})
 	topics := []string{"a", "b", "c", "d"}

@@ -192,7 +192,7 @@ func buildMutants(t *testing.T) (binary string) {
 		t.Fatal(err)
 	}
 	binary = filepath.Join(dir, "sim.test")
-	if out, err := exec.Command("go", "test", "-vet=off", "-c", "-overlay", file, "-o", binary, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-vet=off", "-tags", "thorough", "-c", "-overlay", file, "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return binary

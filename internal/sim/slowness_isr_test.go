@@ -4,11 +4,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // These tests check that a slow follower leaves the ISR under the same loads as with a Kafka leader.
 
 func TestOneSlowFollowerOfThreeLeavesTheISR(t *testing.T) {
+	thorough.Only(t)
 	for _, recordBytes := range []int{50_000, 10_000} {
 		r := threeReplicas(4, producerPlan{
 			clientLibrary: librdkafka, batchBytes: recordBytes, bytesPerSecond: 500_000, collects: true, unacked: 100_000,
@@ -45,6 +48,7 @@ func TestAFollowerThatAcksOneOutrunsLeavesTheISR(t *testing.T) {
 // Responses are fast here, so the connections' windows hold more than the follower gets at a time. With one
 // request of each producer, as in Kafka, it catches up.
 func TestPipelinedRequestsEvictNoFollower(t *testing.T) {
+	thorough.Only(t)
 	for producers, batchBytes := range map[int]int{1: 1_000_000, 10: 80_000} {
 		for _, streaming := range []bool{true, false} {
 			r := slownessPlan{

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that offer twice its rate, and a
@@ -33,6 +34,7 @@ func TestSlownessSeeds(t *testing.T) {
 }
 
 func TestBulkProducersSlowDown(t *testing.T) {
+	thorough.Only(t)
 	bulk := producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 16}
 	small := producerPlan{clientLibrary: librdkafka, batchBytes: 500, unacked: 64}
 	for name, p := range map[string]slownessPlan{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // The tests of this file run a slow link or follower with a stream and with Fetch, and compare the two.
@@ -56,6 +57,7 @@ func (r *streamRun) runWithSlowWrites(topic string, perWrite, limit time.Duratio
 
 // The load never lets the stream run empty, and Fetch could carry it only with 12 partitions.
 func TestASaturatedStreamAdaptsToALongerRoute(t *testing.T) {
+	thorough.Only(t)
 	const rate, recordBytes = 35_000_000, 500_000
 	const pause = time.Second * recordBytes / rate
 	for _, partitions := range []int{12, 1} {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // newBurstRun returns a stream on a link of 10 MiB/s whose topics "large0" and so on have been written at twice
@@ -26,6 +28,7 @@ func newBurstRun(t *testing.T, topics, records, recordBytes int) *streamRun {
 }
 
 func TestSteadySmallWritesDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
+	thorough.Only(t)
 	// In the second case, the bursts have as few unsent records as the small partition, and may be extras too.
 	for _, c := range []struct{ topics, records, recordBytes int }{{16, 12, 512 << 10}, {240, 1, 256 << 10}} {
 		r := newBurstRun(t, c.topics, c.records, c.recordBytes)
@@ -61,6 +64,7 @@ func TestOffsetsDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
 
 // Each push starts with a small partition that has waited for longer than the copy.
 func TestSmallWritesDoNotStarveACopyWithLargeBatches(t *testing.T) {
+	thorough.Only(t)
 	const topics, records = 400, 60
 	r := newStreamRun(t, 0)
 	r.create("large", []int32{1})

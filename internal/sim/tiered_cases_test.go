@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // eachLayout plays a story on a partition whose first 60 batches are remote.
@@ -35,6 +36,7 @@ func (r *tierRun) failures(operation tiered.Operation, cause string) int64 {
 }
 
 func TestTieredStoreOutages(t *testing.T) {
+	thorough.Only(t)
 	for cause, outage := range map[string]error{
 		"denied": env.ErrStoreDenied, "throttled": env.ErrStoreThrottled, "credentials": env.ErrNoCredentials, "unavailable": errors.New("down"),
 	} {

@@ -265,6 +265,9 @@ func thirtySeeds(yield func(uint64) bool) {
 
 // Leaving out any one sync in the code makes a history fail.
 func TestEverySyncCounts(t *testing.T) {
+	if !*thorough {
+		t.Skip("needs -thorough")
+	}
 	if testing.Short() {
 		t.Skip("hundreds of histories; TestHistoriesNeedEverySync takes fewer")
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // terminal collects the standard error of a tool, which several goroutines write.
@@ -177,6 +178,7 @@ func TestConsoleProducerFollowsARecreatedTopic(t *testing.T) {
 }
 
 func TestConsoleConsumerFollowsARecreatedTopic(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	for flags, old := range map[string]string{
 		"--from-beginning --topic t":                                                       "old\n",

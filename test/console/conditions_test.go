@@ -13,9 +13,11 @@ import (
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestHungDiskShowsEverywhere(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	c := startCluster(t, cluster.Options{Brokers: 1, Controllers: 1}, "ottla.http.listener=127.0.0.1:0")
 	v := openConsole(t, c, "127.0.0.1:0")

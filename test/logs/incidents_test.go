@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 var keep = flag.String("keep", "", "write each incident's logs to this `directory`")
@@ -96,6 +97,7 @@ func TestKilledLeader(t *testing.T) {
 }
 
 func TestFrozenBroker(t *testing.T) {
+	thorough.Only(t)
 	in := newIncident(t, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500").start()
 	in.running[2].Signal(syscall.SIGSTOP)
 	in.expect(controller, `Fenced broker \(broker=2, reason=no heartbeat for .*orders-0`)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }
@@ -82,6 +83,7 @@ func TestFirstStart(t *testing.T) {
 }
 
 func TestThousandPartitions(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	n := servertest.New(t)
 	n.Format(t)
@@ -107,6 +109,7 @@ func TestThousandPartitions(t *testing.T) {
 }
 
 func TestRollingRestart(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	nodes := servertest.Combined(t, 3)
 	servers := launchAll(t, nodes)

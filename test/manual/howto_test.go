@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 const (
@@ -36,6 +37,7 @@ type walkthrough struct {
 // TestHowToPages takes one cluster through every code block of the how-to pages. A record that is
 // written at the start must survive each procedure.
 func TestHowToPages(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	t.Run("plaintext", func(t *testing.T) { walk(t, false) })
 	t.Run("secured", func(t *testing.T) { walk(t, true) })

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 var fullSize = flag.Bool("full-size", false, "overload the default limits on client state, instead of small ones")
@@ -141,6 +142,7 @@ func TestMemoryOfTransactionalIDs(t *testing.T) {
 }
 
 func TestMemoryOfGroups(t *testing.T) {
+	thorough.Only(t)
 	long := strings.Repeat("x", 10_000)
 	for name, leak := range map[string]func(p *peer, i int) int16{
 		"offsets": func(p *peer, i int) int16 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // newTopic describes a topic; settings are keys and values.
@@ -181,6 +182,7 @@ func TestRecreate(t *testing.T) {
 
 // Thousands of partitions at once do not run into the time-out of the request.
 func TestManyPartitions(t *testing.T) {
+	thorough.Only(t)
 	n := start(t)
 	is(t, "error", n.tryCreate(false, newTopic("wide", 2_000)).Topics[0].ErrorCode, 0)
 	n.eventually("leaders", func() bool {

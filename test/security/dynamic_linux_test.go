@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // hang makes other processes block when they open a file, until release is called.
@@ -28,6 +30,7 @@ func hang(t *testing.T, path string) (release func()) {
 }
 
 func TestHungConfigProvider(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	old, current := newPKI(t), newPKI(t)
 	n := configure(t, "SSL", old.settings(old.issue("node", time.Hour)), "ssl.client.auth=required",

@@ -13,11 +13,13 @@ import (
 
 	"github.com/ottla-io/ottla/ottlatest"
 	"github.com/ottla-io/ottla/test/console/shop"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // A secured cluster repairs and demotes with the credentials that its nodes already have. A client
 // that poses as a repairing broker still needs Read.
 func TestSecuredClusterHealsItself(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.TLS(), ottlatest.User("alice", secret), ottlatest.Topic("orders", 1),
 		ottlatest.Allow("alice", "Write", ottlatest.OnTopic("orders")),

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // fault handles a request to the provider before the provider does, and reports whether it is done.
@@ -92,6 +93,7 @@ func (p *provider) threeNodes(settings ...string) []*servertest.Cluster {
 }
 
 func TestReplicationOutlastsTokenEndpoint(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	p, m := startProvider(t), newMetrics(t)
 	nodes := p.threeNodes(neverTimesOut, "connections.max.reauth.ms=1000", "controller.quorum.election.timeout.ms=200", "sasl.login.retry.backoff.max.ms=200",
@@ -177,6 +179,7 @@ func TestToolRetriesTokenRequest(t *testing.T) {
 }
 
 func TestLoginsOutlastKeySetURL(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	p, ca, m := startProvider(t), newPKI(t), newMetrics(t)
 	n := start(t, "SASL_SSL", ca.settings(ca.issue("node", time.Hour)), "sasl.enabled.mechanisms=OAUTHBEARER", p.serverSettings(), m.setting(),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestSettingsThatKafkaRefuses(t *testing.T) {
@@ -156,6 +157,7 @@ func (w *world) produceAt(value string, timestamp time.Time) {
 }
 
 func TestLastOffsetWithoutABatch(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	w := newWorld(t, 1)
 	addr, earlier := w.proxy(traits{rewrite: withoutValue("fence")}), time.Now().Add(-time.Minute)
@@ -262,6 +264,7 @@ func TestThrottledCheckIsNotOvertaken(t *testing.T) {
 }
 
 func TestFewConnections(t *testing.T) {
+	thorough.Only(t)
 	t.Parallel()
 	for _, limit := range []int32{2, 5} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {

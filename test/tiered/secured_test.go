@@ -9,10 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // The brokers reach __remote_log_metadata and each other through TLS, SASL and the authorizer.
 func TestSecuredCluster(t *testing.T) {
+	thorough.Only(t)
 	options := []ottlatest.Option{ottlatest.Brokers(3), ottlatest.TLS(), ottlatest.User("app", "secret")}
 	for _, r := range []ottlatest.Resource{ottlatest.OnTopic(name), ottlatest.OnGroup("queue"), ottlatest.OnTransactionalID("writer0")} {
 		options = append(options, ottlatest.Allow("app", "All", r))

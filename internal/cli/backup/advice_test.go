@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // These tests do what a message advises, and check that the problem is gone.
@@ -119,6 +120,7 @@ func TestAdviceAboutObjects(t *testing.T) {
 }
 
 func TestRestoreNamesAMinISRThatTheRunningBrokersCannotMeet(t *testing.T) {
+	thorough.Only(t)
 	s, third := newSiteOfThree(t)
 	s.run("ottla configs --alter --topic orders --add-config min.insync.replicas=3"+atCluster, 0)
 	third.Stop()
@@ -165,6 +167,7 @@ func TestRestoreRefusesGroupsIfTheOffsetsTopicCannotBeCreated(t *testing.T) {
 }
 
 func TestRestoreNamesACoordinatorThatCannotCommit(t *testing.T) {
+	thorough.Only(t)
 	s, third := newSiteOfThree(t)
 	third.Stop()
 	s.settle()

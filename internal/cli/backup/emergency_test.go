@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 const (
@@ -67,6 +68,7 @@ const threeInSync = `Isr: \d+,\d+,\d+`
 
 // Each step follows from the output of the one before it.
 func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
+	thorough.Only(t)
 	s, third := newSiteOfThree(t)
 	s.run(topicsLine+"--delete --topic orders", 0)
 	s.cluster.CreateTopic("orders", 1)
@@ -94,6 +96,7 @@ func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 }
 
 func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
+	thorough.Only(t)
 	s, third := newSiteOfThree(t)
 	third.Stop()
 	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: third.ID()}).RequestWith(t.Context(), s.client.SeedBrokers()[0])

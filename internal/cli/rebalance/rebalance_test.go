@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
@@ -112,6 +113,7 @@ func TestBadFlags(t *testing.T) {
 const stuck = "--remove-brokers 2 --execute --throttle 1"
 
 func TestInterruptCancelAndResume(t *testing.T) {
+	thorough.Only(t)
 	f := newFixture(t, 3)
 	f.create("a", 400, []int32{1, 2}, []int32{2, 1})
 	f.setBroker(1, balance.LeaderRate, "123456789")
@@ -211,6 +213,7 @@ func TestChangesByOthersDuringARun(t *testing.T) {
 }
 
 func TestBrokersThatDie(t *testing.T) {
+	thorough.Only(t)
 	f := newFixture(t, 4)
 	f.create("a", 400, []int32{1, 2})
 	p := f.launch("--remove-brokers 2 --execute --throttle 1 --stall-timeout 1h")

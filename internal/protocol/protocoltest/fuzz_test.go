@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/schemas"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // fuzz decodes any bytes as any message of some kinds. What can be read can be written, and read back: the
@@ -96,6 +97,7 @@ func FuzzMetadataRecord(f *testing.F) {
 
 // A count that lies costs no more memory than a small multiple of the input, wherever in a message it stands.
 func TestHostileCounts(t *testing.T) {
+	thorough.Only(t)
 	const size = 1 << 20
 	r := rand.New(rand.NewPCG(11, 12))
 	for _, m := range load(t) {

@@ -145,7 +145,8 @@ var buildOnce = sync.OnceValues(func() (string, error) {
 	built = dir
 	path := filepath.Join(dir, "ottla")
 	// The build has the flags and environment of go test, so it finds every package in the build cache.
-	cmd := exec.Command("go", "build", "-o", path, "./cmd/ottla")
+	// Unlike go build, go run caches the linked binary too.
+	cmd := exec.Command("go", "run", "-exec", "cp", "./cmd/ottla", path)
 	if cmd.Dir, err = source(); err != nil {
 		return "", err
 	}
