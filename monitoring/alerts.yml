@@ -277,6 +277,22 @@ groups:
           summary: "Clients of {{ $labels.instance }} wait for a topic that it cannot create."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatopiccreationfailing
 
+      - alert: OttlaConnectionLimit
+        expr: ottla_conditions{kind="connection_limit"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "New connections to {{ $labels.instance }} wait at its connection limit."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconnectionlimit
+
+      - alert: OttlaMemoryLimit
+        expr: ottla_conditions{kind="memory_limit"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing or disconnecting clients at a memory limit."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamemorylimit
+
       - alert: OttlaRemoteMetadataMissing
         expr: ottla_conditions{kind="remote_metadata_missing"} > 0
         for: 1m

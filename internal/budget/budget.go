@@ -26,6 +26,8 @@ type Budget struct {
 	Limit         int64
 	// Refused counts the requests that found no room.
 	Refused *Tally
+	// Alarm, if set, is told of each refusal.
+	Alarm *Alarm
 
 	env env.Env
 
@@ -78,6 +80,7 @@ func (b *Budget) Used() int64 {
 
 // Refuse counts and logs a request that found no room.
 func (b *Budget) Refuse(r Requester) {
+	b.Alarm.Refused(b.Setting)
 	client := r.Client()
 	if b.Refused.Count(client) {
 		b.env.Logger().Warn("Refused new client state at its memory limit; fix the client that keeps creating it, or raise the limit",

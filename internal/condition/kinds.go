@@ -20,6 +20,8 @@ const (
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
 	TopicCreationFailing  Kind = "topic_creation_failing"
+	ConnectionLimit       Kind = "connection_limit"
+	MemoryLimit           Kind = "memory_limit"
 	StrayLog              Kind = "stray_log"
 	RemoteMetadataMissing Kind = "remote_metadata_missing"
 	RemoteStoreFailing    Kind = "remote_store_failing"
@@ -115,6 +117,16 @@ var Kinds = []Description{
 		Kind:    TopicCreationFailing,
 		Summary: "Clients wait for a topic that the broker cannot create",
 		Remedy:  "Change what is described; the next request then creates the topic",
+	},
+	{
+		Kind:    ConnectionLimit,
+		Summary: "New connections wait, because the node has as many as it allows",
+		Remedy:  "Stop the client that leaks connections, or raise max.connections, the memory or the open file limit",
+	},
+	{
+		Kind:    MemoryLimit,
+		Summary: "The node has refused or disconnected clients at one of its memory limits",
+		Remedy:  "Fix the client that the node's log names, or raise that limit or the node's memory",
 	},
 	{
 		Kind: StrayLog, Routine: true,
