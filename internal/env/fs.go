@@ -12,6 +12,10 @@ import (
 // ErrLocked means that another process holds the lock on a file.
 var ErrLocked = errors.New("locked by another process")
 
+// ErrDirectoryRename marks a failed rename of a directory whose cause is the kind of the file system or
+// its permissions, and not a faulty disk.
+var ErrDirectoryRename = errors.New("the file system refuses to rename a directory")
+
 // FS is a file system with POSIX durability rules: a file's contents survive a crash after an fsync
 // of the file, and its name after an fsync of the directory. Errors are those of package os, such
 // as *fs.PathError and fs.ErrNotExist.

@@ -264,11 +264,19 @@ func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
 	m.peers.Fetchers.Unfollow(p)
 	highWatermark := p.HighWatermark()
 	p.stop()
-	if err := m.logs.Delete(p.Name()); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		m.env.Logger().Error("Cannot delete a replica's log; check the disk",
+	if err := m.deleteLogs(p); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		m.env.Logger().Error("Cannot delete a replica's log",
 			"topic", p.Topic, "partition", p.Index, "error", err)
 	}
 	p.endRecopy("the topic was deleted or the replica was reassigned")
 	p.logDeleted()
 	return true, p.gate.IsUnconfirmed(highWatermark)
+}
+
+// deleteLogs deletes a replica's logs. A log that has the replica's name but another topic id stays.
+func (m *Manager) deleteLogs(p *Partition) error {
+	if log := m.logs.Log(p.Name()); log != nil && log.TopicID() != p.ID {
+		return nil
+	}
+	return m.logs.Delete(p.Name())
 }

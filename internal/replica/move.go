@@ -66,6 +66,7 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 	}
 	future, err := m.logs.OpenFuture(tp, path, m.cfg.Settings(m.img.Load(), tp.Topic))
 	if err != nil {
+		m.env.Logger().Warn("Cannot start a move between log directories", "topic", tp.Topic, "partition", tp.Partition, "error", err)
 		return err
 	}
 	m.beginMove(p, future)

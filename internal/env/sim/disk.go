@@ -28,6 +28,7 @@ type disk struct {
 	unsyncedUpdates []*dirUpdate // oldest first
 	locks           map[*inode]bool
 	wholeFiles      float64 // see Disk.SetWholeFileCrashes
+	ignoresCase     bool    // see Disk.IgnoreCase
 }
 
 // inode is a file or a directory.
@@ -123,7 +124,7 @@ func (d *disk) lookup(name string) (*inode, error) {
 		if !in.dir {
 			return nil, syscall.ENOTDIR
 		}
-		next := in.entries[part]
+		next := in.entries[d.storedName(in, part)]
 		if next == nil {
 			return nil, syscall.ENOENT
 		}
@@ -139,7 +140,25 @@ func (d *disk) parent(name string) (dir *inode, base string, err error) {
 	if dir, err = d.lookup(filepath.Dir(name)); err == nil && !dir.dir {
 		err = syscall.ENOTDIR
 	}
+	if err == nil {
+		base = d.storedName(dir, base)
+	}
 	return dir, base, err
+}
+
+// IgnoreCase makes the disk keep the spelling of a name but find it by any other, as a Mac's does.
+func (d Disk) IgnoreCase() { d.m.disk.ignoresCase = true }
+
+// storedName returns the spelling under which dir has an entry, or name if it has none.
+func (d *disk) storedName(dir *inode, name string) string {
+	if d.ignoresCase && dir.entries[name] == nil {
+		for _, stored := range slices.Sorted(maps.Keys(dir.entries)) {
+			if strings.EqualFold(stored, name) {
+				return stored
+			}
+		}
+	}
+	return name
 }
 
 func pathElements(name string) func(func(string) bool) {

@@ -141,6 +141,7 @@ func (d Disk) Copy(to *Node) {
 	}
 	copied := newDisk(d.m.w)
 	copied.faults = d.m.disk.faults
+	copied.ignoresCase = d.m.disk.ignoresCase
 	copied.root = d.m.disk.root.clone()
 	copied.used = d.m.disk.used
 	copied.memory = to.m.disk.memory

@@ -39,6 +39,8 @@ type directory struct {
 	stalls *stall.Meter
 	toLoad atomic.Int32 // the number of subdirectories that Load has yet to open
 
+	namesMu sync.Mutex // held from the check of a new log's name to the creation of its subdirectory
+
 	checkpointMu     sync.Mutex         // held while a checkpoint file is written
 	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
@@ -235,9 +237,14 @@ func (m *Manager) takeOffline(d *directory, err error) {
 		return
 	}
 	partitions, futurePartitions := partitionsOf(currentLogs), partitionsOf(futureLogs)
-	m.env.Logger().Error("Log directory failed and is offline; repair or replace the disk, then restart the node",
-		"dir", d.Path, "error", err, "count", len(partitions), "partitions", logattr.List(partitions),
-		"futureLogs", len(futurePartitions))
+	if errors.Is(err, env.ErrDirectoryRename) {
+		m.env.Logger().Error("Log directory failed and is offline; move it to another file system, then restart the node",
+			"dir", d.Path, "error", err, "count", len(partitions), "partitions", logattr.List(partitions))
+	} else {
+		m.env.Logger().Error("Log directory failed and is offline; repair or replace the disk, then restart the node",
+			"dir", d.Path, "error", err, "count", len(partitions), "partitions", logattr.List(partitions),
+			"futureLogs", len(futurePartitions))
+	}
 	// A log's lock may be held by a call that hangs on the failed disk, so the logs are closed in
 	// the background.
 	m.env.Go("close-failed-logs", func() {

@@ -101,8 +101,7 @@ func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings co
 			err = m.add(l, d, futureLog)
 		}
 		if err != nil {
-			m.fail(d, err)
-			return nil, fmt.Errorf("create log of %s in %s: %w: %w", tp, path, kerr.KafkaStorageError, err)
+			return nil, m.creationFailed(d, tp, err)
 		}
 		current.log.PauseCleaning()
 		m.events.log(moveStarted, tp, "", "from", current.dir.Path, "to", path)

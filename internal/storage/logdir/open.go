@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -44,7 +43,7 @@ func (m *Manager) Open(tp storage.TopicPartition, topicID, dirID uuid.UUID, sett
 // assignment, in the directory with the fewest logs.
 //
 // Errors: INCONSISTENT_TOPIC_ID if the existing log has another topic id. KAFKA_STORAGE_ERROR after
-// a disk error, or if the log may be in an offline directory.
+// a disk error, if the log may be in an offline directory, or if its name is taken (names.go).
 func (m *Manager) OpenAll(requests []OpenRequest) []OpenResult {
 	m.changesMu.Lock()
 	defer m.changesMu.Unlock()
@@ -83,8 +82,7 @@ func (m *Manager) createAndAdd(dir *directory, request *OpenRequest) OpenResult 
 		err = m.add(l, dir, currentLog)
 	}
 	if err != nil {
-		m.fail(dir, err)
-		return OpenResult{Err: fmt.Errorf("create log of %s in %s: %w: %w", request, dir.Path, kerr.KafkaStorageError, err)}
+		return OpenResult{Err: m.creationFailed(dir, request.TopicPartition, err)}
 	}
 	m.env.Logger().Debug("Created log", "partition", request.TopicPartition, "dir", dir.Path)
 	return OpenResult{Log: l}
@@ -165,7 +163,7 @@ func (m *Manager) create(
 		return nil, err
 	}
 	path := filepath.Join(dir.Path, name)
-	if err := m.fsys.Mkdir(path, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := m.makeSubdir(dir, path, tp, topicID); err != nil {
 		return nil, err
 	}
 	if err := m.fsys.SyncDir(dir.Path); err != nil {
