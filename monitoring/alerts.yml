@@ -226,6 +226,14 @@ groups:
           summary: "A log directory of {{ $labels.instance }} is full, so it refuses producers."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladiskfull
 
+      - alert: OttlaReadsWaiting
+        expr: ottla_conditions{kind="reads_waiting"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumers of {{ $labels.instance }} wait for a stalled or overloaded disk."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlareadswaiting
+
       - alert: OttlaDiskStalled
         expr: ottla_conditions{kind="disk_stalled"} > 0
         labels: {severity: critical}

@@ -14,6 +14,7 @@ const (
 	ClockDisagrees        Kind = "clock_disagrees"
 	DiskFull              Kind = "disk_full"
 	DiskStalled           Kind = "disk_stalled"
+	ReadsWaiting          Kind = "reads_waiting"
 	BrokerDemoted         Kind = "broker_demoted"
 	HandoverBlocked       Kind = "handover_blocked"
 	BrokerReplaced        Kind = "broker_replaced"
@@ -87,6 +88,11 @@ var Kinds = []Description{
 		Kind:    DiskStalled,
 		Summary: "Writes to a log directory hang or are very slow",
 		Remedy:  "Check the disk and its file system",
+	},
+	{
+		Kind:    ReadsWaiting,
+		Summary: "Too many reads wait for a log directory, so further consumers get no records from it",
+		Remedy:  "Check the disk and its load; the consumers resume by themselves",
 	},
 	{
 		Kind:    BrokerDemoted,

@@ -64,3 +64,10 @@ func Reset(c Conn) {
 
 // LengthPrefixBytes is the size of the length in front of each frame.
 const LengthPrefixBytes = 4
+
+// DiskLimiter is an Env in which a call that waits for a disk holds a thread.
+type DiskLimiter interface {
+	// LimitCalls bounds the system calls that run at once on paths below dir. Further calls wait without a
+	// thread. If such directories are nested, a call counts only for the innermost. Open files are not affected.
+	LimitCalls(dir string)
+}

@@ -9,9 +9,6 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/stall"
 )
 
-// hungAfter is how long an append must be stuck before its log directory counts as hung.
-const hungAfter = 4 * time.Second
-
 // Conditions returns the list of what is wrong on this node.
 func (n *Node) Conditions() *condition.Set { return n.conditions }
 
@@ -21,6 +18,7 @@ func (n *Node) DiskStalled() bool { return n.logs.Stalls.Reading().Current >= st
 
 // watchDisks raises and clears the condition of a stalled disk.
 func (n *Node) watchDisks() {
+	n.logs.Stalls.OnReadBacklog(n.onReadBacklog)
 	var stalled condition.Subject // the zero value while no directory is stalled
 	n.logs.Stalls.OnChange(func(r stall.Reading) {
 		detail := stallDetail(r)
@@ -42,10 +40,27 @@ func (n *Node) watchDisks() {
 	})
 }
 
+// onReadBacklog raises and clears the condition of a log directory that takes no more reads from consumers.
+func (n *Node) onReadBacklog(dir string, isFull bool) {
+	subject := condition.Subject{Directory: dir}
+	if !isFull {
+		wasActive := n.conditions.Clear(condition.ReadsWaiting, subject)
+		if wasActive {
+			n.env.Logger().Info("Log directory serves all consumers again", "dir", dir)
+		}
+		return
+	}
+	isNew := n.conditions.Raise(condition.ReadsWaiting, subject, fmt.Sprintf("the limit of %d waiting reads is reached", stall.MaxReads))
+	if isNew {
+		n.env.Logger().Warn("Too many reads wait for a log directory, so further consumers get no records from it; check the disk",
+			"dir", dir, "limit", stall.MaxReads)
+	}
+}
+
 // stallDetail describes a hung or very slow disk, and returns "" for any other.
 func stallDetail(r stall.Reading) string {
 	switch {
-	case r.Current >= hungAfter:
+	case r.Current >= stall.Hung:
 		return fmt.Sprintf("an append has hung for %v", r.Current.Truncate(time.Second))
 	case r.Slow:
 		return fmt.Sprintf("appends have been slow for most of the last 20s, taking up to %v", r.Worst)
@@ -55,7 +70,7 @@ func stallDetail(r stall.Reading) string {
 
 // unfitToServe returns why a broker that is otherwise ready should get no new clients, or nil.
 func (n *Node) unfitToServe() error {
-	if r := n.logs.Stalls.Reading(); r.Current >= hungAfter {
+	if r := n.logs.Stalls.Reading(); r.Current >= stall.Hung {
 		return fmt.Errorf("log directory %s is stalled: %s", r.Directory, stallDetail(r))
 	}
 	if active, _ := n.conditions.Count(condition.BrokerReplaced); active > 0 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
@@ -17,6 +18,19 @@ type diskEnv struct {
 func (e diskEnv) FS() env.FS { return e.fsys }
 
 func (e diskEnv) ExpiryTime() time.Time { return env.ExpiryTime(e.Env) }
+
+// limitDiskCalls bounds the threads that each log directory can hold. The metadata log has a bound of its own, so
+// that it does not wait behind the partitions in its directory. It must run before n.env is wrapped.
+func (n *Node) limitDiskCalls() {
+	limiter, ok := n.env.(env.DiskLimiter)
+	if !ok {
+		return
+	}
+	for _, dir := range n.cfg.LogDirs {
+		limiter.LimitCalls(config.AbsoluteDir(dir))
+	}
+	limiter.LimitCalls(raftlog.Dir(n.cfg.MetadataLogDir))
+}
 
 // watchSpace creates the monitor of the node's directories, unless ottla.log.disk.reserve.enable is
 // off.

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -164,11 +166,14 @@ func (n *Node) shutDownQuorum() {
 // last working one.
 func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPartition, err error) {
 	n.logEnds.Invalidate()
+	isLast := n.logs != nil && len(n.logs.DirectoryIDs()) == 0
 	switch {
+	case errors.Is(err, env.ErrDirectoryRename) && (isLast || id == n.ensemble.MetadataID()):
+		n.onFault(fmt.Errorf("the node cannot delete or move a partition: %w", err))
 	case id == n.ensemble.MetadataID():
 		n.onFault(fmt.Errorf("directory %s failed, and the node cannot run without its metadata log: %w. Repair the disk and restart the node",
 			n.cfg.MetadataLogDir, err))
-	case n.logs != nil && len(n.logs.DirectoryIDs()) == 0:
+	case isLast:
 		n.onFault(fmt.Errorf("no working directory is left in log.dirs (%s): %w. Repair the disks and restart the node",
 			strings.Join(n.cfg.LogDirs, ", "), err))
 	case n.broker != nil:

@@ -142,6 +142,7 @@ func Open(o Options) (*Node, error) {
 		n.memory = o.Memory
 	}
 	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
+	n.limitDiskCalls()
 	n.initSettings()
 	n.guardClock()
 	if n.onFault == nil {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -9,6 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 )
 
 // The acks values of a Produce request.
@@ -199,6 +202,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	case a.Acks == AcksAll && len(p.state.ISR) < p.effectiveMinISR():
 		p.reject(e, kerr.NotEnoughReplicas)
 		return
+	case a.Acks != AcksNone && a.Options.Origin == producer.FromClient && !p.log.AdmitsAppend():
+		p.reject(e, errDiskHung)
+		return
 	}
 	if a.Acks == AcksAll && p.hasSlowFollower() {
 		a.hasSlowFollower = true
@@ -224,6 +230,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	}
 	p.advanceHighWatermark()
 }
+
+// errDiskHung has the code that a full disk has, which every producer retries.
+var errDiskHung = fmt.Errorf("the leader's disk hangs, and %d appends wait for it already: %w", stall.MaxAppends, kerr.NotEnoughReplicas)
 
 var nothingAppended = AppendInfo{BaseOffset: -1, LastOffset: -1, AppendTime: -1}
 

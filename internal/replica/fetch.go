@@ -341,6 +341,12 @@ func (f *Fetch) readLimit(log Log) int64 {
 	return log.HighWatermark()
 }
 
+// isDeferredBy reports whether a consumer must leave a log's files alone, because too many reads wait for their
+// disk. The fetch then goes on as if the partition had no new records.
+func (f *Fetch) isDeferredBy(log Log) bool {
+	return !f.isFollower() && f.ReplicaID != AnyReplicaReader && !log.AdmitsRead()
+}
+
 // availableBytes returns how many bytes a part could return now. If MinBytes is 1 or less, any
 // record ends the wait, so it returns 1 without reading the log for the exact count.
 func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
@@ -361,6 +367,8 @@ func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
 		return 0, nil
 	case log.IsRemote(part.Offset):
 		return p.RemoteBytes(part.Offset, f.MinBytes), nil
+	case f.isDeferredBy(log):
+		return 0, nil
 	case f.MinBytes <= 1:
 		return 1, nil
 	}

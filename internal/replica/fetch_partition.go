@@ -157,6 +157,9 @@ func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxByt
 			return region, nil
 		}
 	}
+	if f.isDeferredBy(log) {
+		return Slice{Next: offset}, nil
+	}
 	if f.kind == pushOnly {
 		return log.ReadAhead(offset, maxBytes, minOne, readLimit)
 	}

@@ -36,13 +36,16 @@ var noOffset = TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 // It fails if the query's leader epoch is not the current one. It also fails, with
 // OFFSET_NOT_AVAILABLE, while a new leader's high watermark is below the start offset of its epoch.
 // The previous leader may have reported a higher offset, and the offsets that a client sees must
-// never decrease (KIP-207).
+// never decrease (KIP-207). A search by time gets that error too while too many reads wait for the disk.
 func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	log, err := p.logForRead(q.CurrentLeaderEpoch, !q.AnyReplica)
 	if err != nil {
 		return noOffset, err
+	}
+	if searchesFiles := q.Timestamp >= 0 || q.Timestamp == MaxTimestamp; searchesFiles && !log.AdmitsRead() {
+		return noOffset, kerr.OffsetNotAvailable
 	}
 	visibleEnd := log.EndOffset()
 	if q.Client {

@@ -365,3 +365,6 @@ func (l *Log) MaxBatchBytes() int {
 	cfg := l.cfg.Load()
 	return min(cfg.MaxMessageBytes, cfg.SegmentBytes)
 }
+
+// AdmitsAppend reports whether a producer may append, or too many appends wait for the log's hung directory already.
+func (l *Log) AdmitsAppend() bool { return l.stalls.AdmitsAppend() }

@@ -12,6 +12,8 @@ import (
 // OffsetForTimestamp finds the first record at or after the log start offset whose timestamp is at
 // least ms.
 func (l *Log) OffsetForTimestamp(ms int64) (found TimestampOffset, ok bool, err error) {
+	l.stalls.BeginRead()
+	defer l.stalls.EndRead()
 	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.offsetForTimestamp(v, ms)
 		return err
@@ -66,6 +68,8 @@ func (l *Log) ensureTimestamps(s *segment.Segment) error {
 // MaxTimestamp finds the first record with the largest timestamp (KIP-734). ok is false for an
 // empty log.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
+	l.stalls.BeginRead()
+	defer l.stalls.EndRead()
 	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.maxTimestamp(v)
 		return err

@@ -70,6 +70,8 @@ func (l *Log) ReadRecent(offset int64, maxBytes int, upTo int64) (Slice, bool) {
 
 // readCurrent reads from a view that is still current after the read.
 func (l *Log) readCurrent(request segment.ReadRequest) (Slice, error) {
+	l.stalls.BeginRead()
+	defer l.stalls.EndRead()
 	for {
 		v, r := l.view(), request
 		r.UpTo = min(r.UpTo, v.end)
@@ -263,6 +265,9 @@ func (v view) bytesBelow(offset int64) (bytes int64, err error) {
 	}
 	return bytes, nil
 }
+
+// AdmitsRead reports whether a client may read the log's files, or too many reads wait for its directory already.
+func (l *Log) AdmitsRead() bool { return l.stalls.AdmitsRead() }
 
 // FilesExhausted reports whether the readers of all logs together keep more files open than the
 // node's limit allows.

@@ -70,6 +70,7 @@ type conn struct {
 func newConn(e *Env, maxMessage int, idle time.Duration) *conn {
 	k := &conn{env: e, idleTimeout: idle}
 	k.resumed.L = &k.mu
+	k.writer.closed = make(chan struct{})
 	k.maxMessage.Store(int64(maxMessage))
 	return k
 }
@@ -151,7 +152,8 @@ func (k *conn) closeWith(reason error) {
 		return
 	}
 	k.closed, k.reason = true, reason
-	c, ticket := k.socket, k.ticket
+	close(k.writer.closed)
+	c, ticket, isWriting := k.socket, k.ticket, k.writing
 	if k.idleTimer != nil {
 		k.idleTimer.Stop()
 	}
@@ -169,6 +171,12 @@ func (k *conn) closeWith(reason error) {
 	}
 	switch c := c.(type) {
 	case nil:
+	case *net.TCPConn:
+		if isWriting {
+			go c.Close() // it waits for the write, which may be reading from a stalled disk
+		} else {
+			_ = c.Close()
+		}
 	case *tls.Conn:
 		if reason == nil {
 			go c.Close() // sending TLS close_notify may block

@@ -10,25 +10,59 @@ import (
 )
 
 // osFS is the operating system's file system.
-type osFS struct{}
+type osFS struct{ disks *disks }
 
-func (osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
+func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
+	d := o.disks.of(name)
+	kind := d.lookups
+	if flag&(os.O_CREATE|os.O_TRUNC) != 0 {
+		kind = d.writes
+	}
+	defer kind.take().release()
 	f, err := openFile(name, flag, perm)
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{File: f, fd: int(f.Fd())}, nil
+	return &osFile{File: f, fd: int(f.Fd()), disk: d}, nil
 }
 
-func (osFS) Mkdir(name string, perm fs.FileMode) error    { return os.Mkdir(name, perm) }
-func (osFS) MkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm) }
-func (osFS) Remove(name string) error                     { return os.Remove(name) }
-func (osFS) RemoveAll(name string) error                  { return os.RemoveAll(name) }
-func (osFS) Rename(oldName, newName string) error         { return os.Rename(oldName, newName) }
-func (osFS) ReadDir(name string) ([]fs.DirEntry, error)   { return os.ReadDir(name) }
-func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
+func (o osFS) Mkdir(name string, perm fs.FileMode) error {
+	defer o.disks.of(name).writes.take().release()
+	return os.Mkdir(name, perm)
+}
 
-func (osFS) SyncDir(name string) error {
+func (o osFS) MkdirAll(name string, perm fs.FileMode) error {
+	defer o.disks.of(name).writes.take().release()
+	return os.MkdirAll(name, perm)
+}
+
+func (o osFS) Remove(name string) error {
+	defer o.disks.of(name).removals.take().release()
+	return os.Remove(name)
+}
+
+func (o osFS) RemoveAll(name string) error {
+	defer o.disks.of(name).removals.take().release()
+	return os.RemoveAll(name)
+}
+
+func (o osFS) Rename(oldName, newName string) error {
+	defer o.disks.of(oldName).writes.take().release()
+	return explainRename(oldName, newName, os.Rename(oldName, newName))
+}
+
+func (o osFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	defer o.disks.of(name).lookups.take().release()
+	return os.ReadDir(name)
+}
+
+func (o osFS) Stat(name string) (fs.FileInfo, error) {
+	defer o.disks.of(name).lookups.take().release()
+	return os.Stat(name)
+}
+
+func (o osFS) SyncDir(name string) error {
+	defer o.disks.of(name).syncs.take().release()
 	d, err := os.Open(name)
 	if err != nil {
 		return err
@@ -62,16 +96,21 @@ func (l *lock) Close() error {
 	return err
 }
 
-func (osFS) Usage(dir string) (total, usable int64, err error) { return usage(dir) }
+func (o osFS) Usage(dir string) (total, usable int64, err error) {
+	defer o.disks.of(dir).lookups.take().release()
+	return usage(dir)
+}
 
 // osFile is an open file. sendfile uses the descriptor fd directly, so whoever sends a part of the
 // file must keep the file open until the frame's Done callback has run.
 type osFile struct {
 	*os.File
-	fd int
+	fd   int
+	disk *disk
 }
 
 func (f *osFile) Size() (int64, error) {
+	defer f.disk.lookups.take().release()
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
@@ -79,4 +118,22 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-func (f *osFile) Sync() error { return datasync(f) }
+func (f *osFile) ReadAt(b []byte, at int64) (int, error) {
+	defer f.disk.reads.take().release()
+	return f.File.ReadAt(b, at)
+}
+
+func (f *osFile) WriteAt(b []byte, at int64) (int, error) {
+	defer f.disk.writes.take().release()
+	return f.File.WriteAt(b, at)
+}
+
+func (f *osFile) Truncate(size int64) error {
+	defer f.disk.writes.take().release()
+	return f.File.Truncate(size)
+}
+
+func (f *osFile) Sync() error {
+	defer f.disk.syncs.take().release()
+	return datasync(f)
+}

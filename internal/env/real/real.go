@@ -46,6 +46,7 @@ type Env struct {
 	logger  *slog.Logger
 	onPanic func(where string, reason any, stack []byte)
 	net     *network
+	disks   disks
 
 	storeAuthorities []*x509.Certificate
 	inBubble         bool
@@ -85,7 +86,7 @@ func (e *Env) Monotonic() time.Duration { return time.Since(e.start) }
 func (e *Env) Logger() *slog.Logger { return e.logger }
 
 // FS is the operating system's file system.
-func (e *Env) FS() env.FS { return osFS{} }
+func (e *Env) FS() env.FS { return osFS{&e.disks} }
 
 // Net returns the operating system's TCP network.
 func (e *Env) Net() env.Network { return e.net }

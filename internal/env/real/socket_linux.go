@@ -149,7 +149,7 @@ func (s *socketSink) write(w *writer, wait bool) (int64, bool, error) {
 // slow peer reads.
 func (s *socketSink) try(fd uintptr) bool {
 	for s.w.firstUnwritten < len(s.w.pieces) {
-		list, fileFollows, err := s.w.gather(s.list[:0])
+		list, fileFollows, err := s.w.gather(s.list[:0], s.wait)
 		s.list = list[:0]
 		var n int
 		shortWrite := false
@@ -163,12 +163,12 @@ func (s *socketSink) try(fd uintptr) bool {
 			n, err = send(fd, list, flags)
 		default:
 			p := &s.w.pieces[s.w.firstUnwritten]
-			n, err = sendFile(int(fd), p)
+			n, err = s.sendFile(int(fd), p)
 			shortWrite = err == nil && int64(n) < p.length
 		}
 		switch {
 		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.EAGAIN):
+		case errors.Is(err, unix.EAGAIN), errors.Is(err, errDiskBusy):
 			if !s.wait {
 				s.full = true
 				return true
@@ -194,16 +194,21 @@ func (s *socketSink) try(fd uintptr) bool {
 
 // sendFile sends part of a file region with sendfile. It passes an explicit offset, because all
 // readers of the segment share the file position.
-func sendFile(fd int, p *piece) (int, error) {
+func (s *socketSink) sendFile(fd int, p *piece) (int, error) {
+	f := p.file.(*osFile)
+	if err := s.w.takeSlot(f.disk.reads, s.wait); err != nil {
+		return 0, err
+	}
+	defer f.disk.reads.release()
 	offset := p.offset
-	n, err := unix.Sendfile(fd, p.file.(*osFile).fd, &offset, int(min(p.length, 1<<30)))
+	n, err := unix.Sendfile(fd, f.fd, &offset, int(min(p.length, 1<<30)))
 	if err != nil {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			return 0, err
 		}
 		// The error may come from the socket or from the file. If reading one byte at the same
 		// offset fails too, the file is at fault.
-		if _, readErr := p.file.ReadAt(make([]byte, 1), p.offset); readErr != nil || errors.Is(err, unix.EIO) {
+		if _, readErr := f.File.ReadAt(make([]byte, 1), p.offset); readErr != nil || errors.Is(err, unix.EIO) {
 			return 0, p.readFailed(err)
 		}
 		return 0, fmt.Errorf("send %d bytes at %d of %s: %w", p.length, p.offset, p.file.Name(), err)

@@ -18,6 +18,7 @@ const directAlignment = 4096
 // ReadUncached implements env.UncachedReader with O_DIRECT. It falls back to an ordinary read on a
 // file system that does not support that.
 func (f *osFile) ReadUncached(b []byte, at int64) (int, error) {
+	defer f.disk.reads.take().release()
 	direct := -1
 	err := f.control(func(fd int) (err error) {
 		// Opening the descriptor reaches the same file even if it has been renamed.
@@ -28,7 +29,7 @@ func (f *osFile) ReadUncached(b []byte, at int64) (int, error) {
 		if direct >= 0 {
 			_ = unix.Close(direct)
 		}
-		return f.ReadAt(b, at)
+		return f.File.ReadAt(b, at)
 	}
 	defer func() { _ = unix.Close(direct) }()
 	skip := int(at % directAlignment)
@@ -40,7 +41,7 @@ func (f *osFile) ReadUncached(b []byte, at int64) (int, error) {
 	n, err := unix.Pread(direct, aligned, at-int64(skip))
 	switch {
 	case errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EINTR):
-		return f.ReadAt(b, at)
+		return f.File.ReadAt(b, at)
 	case err != nil:
 		return 0, &fs.PathError{Op: "read", Path: f.Name(), Err: err}
 	case n < skip+len(b):

@@ -3,6 +3,8 @@ package real
 import (
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
+	"io"
 	"net"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -23,6 +25,7 @@ var sendfileThreshold int64 = 32 << 10
 // splits them into pieces, and writes the pieces.
 type writer struct {
 	sink            sink
+	closed          chan struct{} // closed with the connection
 	batch           []env.Outgoing
 	nextFrame       int // index of the first frame in batch whose Done has not been called
 	pieces          []piece
@@ -113,7 +116,7 @@ func (w *writer) write(wait bool) (written int64, full bool, err error) {
 
 // gather appends the next in-memory pieces to list. It stops at a piece that needs sendfile, and
 // then sets fileFollows.
-func (w *writer) gather(list [][]byte) (_ [][]byte, fileFollows bool, err error) {
+func (w *writer) gather(list [][]byte, wait bool) (_ [][]byte, fileFollows bool, err error) {
 	bytes, copied := 0, 0
 	for i := w.firstUnwritten; i < len(w.pieces) && bytes < maxWriteBytes && copied < maxCopiedBytes && len(list) < maxBatch; i++ {
 		p := &w.pieces[i]
@@ -121,7 +124,7 @@ func (w *writer) gather(list [][]byte) (_ [][]byte, fileFollows bool, err error)
 			if p.length > sendfileThreshold && w.sink.sendsFiles(p.file) {
 				return list, true, nil
 			}
-			if err := p.read(); err != nil {
+			if err := w.load(p, wait); err != nil {
 				return nil, false, err
 			}
 		}
@@ -134,15 +137,51 @@ func (w *writer) gather(list [][]byte) (_ [][]byte, fileFollows bool, err error)
 	return list, false, nil
 }
 
-// read loads a file piece into memory.
-func (p *piece) read() error {
+// load reads a file piece into memory.
+func (w *writer) load(p *piece, wait bool) error {
 	buf := env.NewBuffer(int(p.length))
-	if _, err := p.file.ReadAt(buf.B, p.offset); err != nil {
+	if err := w.read(p, buf.B, wait); err != nil {
 		buf.Release()
-		return p.readFailed(err)
+		return err
 	}
 	p.b, p.buf = buf.B, buf
 	return nil
+}
+
+// read fills b from the start of a file piece.
+func (w *writer) read(p *piece, b []byte, wait bool) error {
+	var from io.ReaderAt = p.file
+	if f, ok := p.file.(*osFile); ok {
+		if err := w.takeSlot(f.disk.reads, wait); err != nil {
+			return err
+		}
+		defer f.disk.reads.release()
+		from = f.File
+	}
+	if _, err := from.ReadAt(b, p.offset); err != nil {
+		return p.readFailed(err)
+	}
+	return nil
+}
+
+// errDiskBusy leaves the rest of a write that must not wait to a writer goroutine, as a full socket does.
+var errDiskBusy = errors.New("the disk has no free slot")
+
+// takeSlot takes a slot of a disk. It stops waiting when the connection closes, which drops the response.
+func (w *writer) takeSlot(s slots, wait bool) error {
+	taken := s.tryTake()
+	if taken {
+		return nil
+	}
+	if !wait {
+		return errDiskBusy
+	}
+	select {
+	case s <- struct{}{}:
+		return nil
+	case <-w.closed:
+		return net.ErrClosed
+	}
 }
 
 func (p *piece) readFailed(err error) error {
@@ -261,9 +300,9 @@ func (w *writer) nextChunk() (*env.Buffer, error) {
 		n := copy(rest, p.b)
 		if p.b == nil {
 			n = int(min(int64(len(rest)), p.length))
-			if _, err := p.file.ReadAt(rest[:n], p.offset); err != nil {
+			if err := w.read(p, rest[:n], blocking); err != nil {
 				buf.Release()
-				return nil, p.readFailed(err)
+				return nil, err
 			}
 		}
 		rest = rest[n:]

@@ -41,6 +41,8 @@ type Monitor struct {
 	meters    []*Meter
 	listeners []func(Reading)
 	closed    bool
+
+	onReadBacklog func(directory string, isFull bool)
 }
 
 // NewMonitor returns a Monitor without meters.
@@ -149,6 +151,7 @@ type Meter struct {
 	monitor   *Monitor
 	directory string
 	current   atomic.Uint32 // 0 or 1
+	backlog   backlog
 	stripes   [striped.Max]struct {
 		_       striped.Padding
 		running [2]atomic.Int32 // by generation
@@ -199,6 +202,7 @@ func (m *Meter) sample() Reading {
 	} else {
 		m.stuckTicks++
 	}
+	m.backlog.isHung.Store(time.Duration(m.stuckTicks)*tick >= Hung)
 	m.history[m.ticks%historyTicks] = m.stuckTicks
 	m.ticks++
 
