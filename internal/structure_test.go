@@ -28,6 +28,7 @@ NONE < env/awsauth;
 env/awsauth, env < env/objectstore < env/real;
 env < env/sim;
 NONE < env/memnet;
+NONE < env/bind < env/real, monitor, console;
 /schemas < protocol/gen;
 
 # bytes
@@ -203,10 +204,10 @@ var forbidden = []struct {
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
 	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "monitor", "console", "strimzi", "telemetry/otlp", "security/oauth"}},
-	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/memnet", "env/sim", "cli", "cli/serve"}},
+	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/bind", "env/memnet", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "env/memnet", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/bind"
 	"github.com/ottla-io/ottla/internal/inspect"
 )
 
@@ -100,7 +101,7 @@ func (c *Console) listen(cfg *config.Node) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort(e.host, e.port))
+	l, err := bind.Listen(net.JoinHostPort(e.host, e.port))
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/backup"
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/env/bind"
 )
 
 const maxBackupConnections = 64
@@ -95,7 +95,7 @@ func (m *Backup) each(visit func(f Family, value float64)) {
 
 // Serve opens the endpoint /metrics.
 func (m *Backup) Serve(addr string) (stop func(), _ error) {
-	listener, err := net.Listen("tcp", addr)
+	listener, err := bind.Listen(addr)
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-listener: %w", err)
 	}

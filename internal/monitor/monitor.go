@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"time"
@@ -13,6 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"golang.org/x/net/netutil"
 
+	"github.com/ottla-io/ottla/internal/env/bind"
 	"github.com/ottla-io/ottla/internal/inspect"
 )
 
@@ -41,7 +41,7 @@ type Monitor struct {
 
 // Open listens on host:port. Errors: the port is in use, or the address none of this machine.
 func Open(i *inspect.Inspector, addr string) (*Monitor, error) {
-	l, err := net.Listen("tcp", addr)
+	l, err := bind.Listen(addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP on ottla.http.listener: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"math"
 	"net"
 	"syscall"
+
+	"github.com/ottla-io/ottla/internal/env/bind"
 )
 
 // OpenFileLimit returns how many descriptors the process may have open; 0 if that is unknown.
@@ -35,6 +37,14 @@ func setSocketReceiveBuffer(fd uintptr, size int) error {
 }
 
 func controlListener(l net.Listener, call func(fd int) error) error {
+	var errs []error
+	for _, socket := range bind.Sockets(l) {
+		errs = append(errs, controlListeningSocket(socket, call))
+	}
+	return errors.Join(errs...)
+}
+
+func controlListeningSocket(l net.Listener, call func(fd int) error) error {
 	socket, ok := l.(syscall.Conn)
 	if !ok {
 		return errors.ErrUnsupported

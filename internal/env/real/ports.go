@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/env/bind"
 )
 
 // Ports holds listening sockets for nodes that have not started yet. A client that connects early
-// waits in the accept queue.
+// waits in the accept queue. A port of 127.0.0.1 is also bound on ::1, for clients of localhost.
 type Ports struct {
 	mu       sync.Mutex
 	reserved map[string]net.Listener
@@ -60,7 +62,7 @@ func FreeAddrs(n int) ([]string, error) {
 
 // ReserveAddr is like Reserve for a given host:port. It fails if the port is in use.
 func (p *Ports) ReserveAddr(addr string) error {
-	l, err := net.Listen("tcp", addr)
+	l, err := bind.ListenBothLoopbacks(addr)
 	if err != nil {
 		return err
 	}
@@ -82,7 +84,7 @@ func (p *Ports) Listen(addr string) (net.Listener, error) {
 	if l != nil {
 		return l, nil
 	}
-	return net.Listen("tcp", addr)
+	return bind.ListenBothLoopbacks(addr)
 }
 
 // Close releases the ports that no node has claimed.

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/bind"
 )
 
 // Options configure an Env.
@@ -30,7 +31,7 @@ type Options struct {
 	// node, whose state is undefined. The queue runs nothing further, and the connection is closed.
 	// The default logs the panic and exits with 1.
 	OnPanic func(where string, reason any, stack []byte)
-	// Listen opens a TCP listener. Default: net.Listen.
+	// Listen opens a TCP listener. Default: bind.Listen.
 	Listen func(addr string) (net.Listener, error)
 	// Dial replaces the name lookup and the TCP connect of outbound connections.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -71,7 +72,7 @@ func New(o Options) *Env {
 	}
 	e.net = &network{env: e, open: o.Listen, customDial: o.Dial}
 	if e.net.open == nil {
-		e.net.open = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+		e.net.open = bind.Listen
 	}
 	return e
 }
