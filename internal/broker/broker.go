@@ -51,7 +51,8 @@ type Deps struct {
 	// Lifecycle and Controller are two channels to the active controller. Lifecycle carries
 	// registrations and heartbeats, and its requests time out after broker.session.timeout.ms.
 	// Controller carries all other requests.
-	Lifecycle, Controller channel.Sender
+	Lifecycle  channel.Sender
+	Controller channel.Forwarder
 	// PeerDialer connects coordinators to other brokers.
 	PeerDialer rpc.Dialer
 	// MetadataOffset returns the offset of the last loaded metadata record. It is called from any
@@ -96,12 +97,15 @@ type Broker struct {
 	coordinators     *coordhost.Host
 	groups           coordhost.Groups
 
-	controller  channel.Sender
+	controller  channel.Forwarder
 	lifecycle   *lifecycle.Manager
 	assignments *assignments.Manager
 	autoCreator *topics.AutoCreator
 	newLeaders  newLeaders
 	mistakes    mistakes
+
+	heldResponses    heldResponses
+	warnQuorumDenied sync.Once
 
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms
@@ -126,6 +130,7 @@ func New(d Deps) *Broker {
 	b.img.Store(image.Empty)
 	b.applied.Store(image.Empty)
 	b.newLeaders.env = d.Env
+	b.heldResponses.env = d.Env
 	b.lifecycle = lifecycle.New(lifecycle.Options{
 		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
 		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, OnRegistered: d.OnRegistered,

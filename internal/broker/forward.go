@@ -14,7 +14,7 @@ import (
 // controller can serve. If no controller responds in time, the outcome is unknown and the client
 // gets REQUEST_TIMED_OUT.
 func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
-	b.controller.Send(ctx, req, ctx.APIVersion, func(resp protocol.Response, err error) {
+	b.controller.Forward(ctx, req, func(resp protocol.Response, highWatermark int64, err error) {
 		switch {
 		case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, kerr.UnsupportedVersion):
 			resp = ErrorResponse(req, kerr.UnsupportedVersion)
@@ -24,7 +24,32 @@ func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 			resp = ErrorResponse(req, kerr.UnknownServerError)
 		case err != nil:
 			resp = ErrorResponse(req, kerr.RequestTimedOut)
+		case req.APIKey() != protocol.KeyDescribeQuorum: // which says nothing about the metadata
+			b.relayWhenApplied(highWatermark, func() { respond(resp) })
+			return
 		}
 		respond(resp)
+	})
+}
+
+// relayWhenApplied calls relay once the broker has applied all that the controller had committed
+// when it responded, or after maxMetadataWait. The client's next request thus sees its change. Errors
+// wait too: after TOPIC_ALREADY_EXISTS, a client expects to find the topic.
+func (b *Broker) relayWhenApplied(highWatermark int64, relay func()) {
+	held := b.heldResponses.hold(relay)
+	if highWatermark >= 0 {
+		b.heldResponses.releaseAt(held, highWatermark)
+		return
+	}
+	b.MetadataHighWatermark(func(highWatermark int64, err error) {
+		switch {
+		case err == nil:
+			b.heldResponses.releaseAt(held, highWatermark)
+		case errors.Is(err, kerr.ClusterAuthorizationFailed):
+			b.warnQuorumDenied.Do(func() {
+				b.env.Logger().Warn("Forwarded requests are slow because the controller denies DescribeQuorum; give this broker Describe on the cluster",
+					"delay", maxMetadataWait)
+			})
+		}
 	})
 }

@@ -53,6 +53,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
 		b.replicaPublisher.ConfigsChanged(topics, img)
 	}
+	b.heldResponses.onApplied(img.Provenance.Offset + 1)
 	if p.initialized {
 		for _, name := range d.Features() {
 			b.env.Logger().Info("Feature level changed", "feature", name, "level", img.Features.Level(name))

@@ -101,7 +101,9 @@ func (q *memoryQuorum) RemoveRaftVoter(
 func (q *memoryQuorum) DescribeQuorum(
 	_ *rpc.Context, _ *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse),
 ) {
-	respond(protocol.NewDescribeQuorumResponse())
+	respond(&protocol.DescribeQuorumResponse{Topics: []protocol.DescribeQuorumResponseTopicData{{
+		Partitions: []protocol.DescribeQuorumResponsePartitionData{{HighWatermark: q.end}},
+	}}})
 }
 
 // elect makes a node the leader.

@@ -75,6 +75,9 @@ func (m *EnvelopeRequest) decode(d *wire.Decoder, version int16) {
 type EnvelopeResponse struct {
 	ResponseData []byte // null
 	ErrorCode    int16
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewEnvelopeResponse returns a message with the defaults of its schema.
@@ -118,12 +121,13 @@ func (m *EnvelopeResponse) Decode(d *wire.Decoder, version int16) error {
 func (m *EnvelopeResponse) encode(e *wire.Encoder, version int16) {
 	e.NullableBytes("ResponseData", m.ResponseData, true, true)
 	e.Int16(m.ErrorCode)
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *EnvelopeResponse) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	m.ResponseData = d.NullableBytes(true, true)
 	m.ErrorCode = d.Int16()
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -19,6 +20,7 @@ type envelopes struct {
 	forwardable map[int16]bool // the API keys that may be forwarded
 	maxElements int
 	send        ToController
+	quorum      *raft.Quorum
 }
 
 func newEnvelopes(t *Targets) *envelopes {
@@ -37,7 +39,7 @@ func newEnvelopes(t *Targets) *envelopes {
 			forwarded[r.key] = true
 		}
 	}
-	return &envelopes{forwardable: forwarded, send: WithAuthorization(channel.LocalController(t.Controller, t.Quorum))}
+	return &envelopes{forwardable: forwarded, quorum: t.Quorum, send: WithAuthorization(channel.LocalController(t.Controller, t.Quorum))}
 }
 
 // Open handles Envelope, API key 58, version 0.
@@ -67,6 +69,9 @@ func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respon
 			ctx.CloseConn(fmt.Sprintf("response in an envelope cannot be encoded: %v", err))
 			reject(kerr.UnknownServerError)
 			return
+		}
+		if ctx.IsFromOttla() {
+			resp.SetHighWatermark(e.quorum.HighWatermark()) // the controller responds after the commit
 		}
 		respond(resp)
 	})

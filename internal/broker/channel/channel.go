@@ -18,6 +18,14 @@ type Sender interface {
 	Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error))
 }
 
+// Forwarder is a Sender that also tells how far the metadata log was committed after a request.
+type Forwarder interface {
+	Sender
+	// Forward sends a client's request in the client's version. highWatermark covers the request's
+	// records. It is -1 unless the controller is a remote one that reports it, which Kafka's do not.
+	Forward(ctx *rpc.Context, req protocol.Request, done func(resp protocol.Response, highWatermark int64, err error))
+}
+
 // ErrNoController is the error of a request that timed out before an active controller responded.
 var ErrNoController = errors.New("no active controller could be reached in time")
 
@@ -75,6 +83,8 @@ type request struct {
 	attempt   int                            // number of the current attempt; responses to earlier ones are ignored
 	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
 	done      func(protocol.Response, error) // nil once called
+
+	highWatermark int64 // from the last response; see Forwarder
 }
 
 // New returns a Manager that knows no controller yet. Register it with raft as a leader listener.
@@ -84,13 +94,23 @@ func New(e env.Env, name string, o Options) *Manager {
 
 // Send implements Sender.
 func (m *Manager) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	r := &request{req: req, version: version, done: done}
+	m.enqueue(ctx, &request{req: req, version: version, done: done})
+}
+
+// Forward implements Forwarder.
+func (m *Manager) Forward(ctx *rpc.Context, req protocol.Request, done func(protocol.Response, int64, error)) {
+	r := &request{req: req, version: ctx.APIVersion, highWatermark: -1}
+	r.done = func(resp protocol.Response, err error) { done(resp, r.highWatermark, err) }
+	m.enqueue(ctx, r)
+}
+
+func (m *Manager) enqueue(ctx *rpc.Context, r *request) {
 	if ctx != nil {
 		r.ctx, r.forwarded = *ctx, true
 	} else {
 		r.ctx = rpc.Context{ClientID: m.ClientID, Principal: "User:ANONYMOUS"}
 	}
-	r.ctx.APIKey, r.ctx.APIVersion = req.APIKey(), version
+	r.ctx.APIKey, r.ctx.APIVersion = r.req.APIKey(), r.version
 	m.queue.Post("send", func() {
 		r.deadline = m.env.Monotonic() + m.Timeout
 		r.timer = m.queue.After(m.Timeout, "request timeout", func() { m.finish(r, nil, ErrNoController) })
@@ -126,15 +146,18 @@ func (m *Manager) attemptSend(r *request) {
 	r.attempt++
 	r.sentTo = m.leader
 	attempt := r.attempt
-	onResponse := func(resp protocol.Response, err error) {
-		m.queue.Post("response", func() { m.handleResponse(r, attempt, resp, err) })
+	onResponse := func(resp protocol.Response, highWatermark int64, err error) {
+		m.queue.Post("response", func() {
+			r.highWatermark = highWatermark
+			m.handleResponse(r, attempt, resp, err)
+		})
 	}
 	switch {
 	case r.done == nil: // the request has timed out meanwhile
 	case m.leader.LeaderID == raft.NoNode:
 		m.waiting = append(m.waiting, r)
 	case m.leader.LeaderID == m.NodeID && m.Local != nil:
-		if !m.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, nil) }) {
+		if !m.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, -1, nil) }) {
 			m.finish(r, nil, fmt.Errorf("controllers do not serve API key %d", r.req.APIKey()))
 		}
 	default:

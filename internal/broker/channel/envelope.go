@@ -16,13 +16,13 @@ var ErrEnvelope = errors.New("the request cannot be forwarded")
 
 // send sends a request to a remote controller. A client's request travels in an Envelope, which
 // tells the controller the client's principal (KIP-590).
-func (m *Manager) send(r *request, onResponse func(protocol.Response, error)) {
+func (m *Manager) send(r *request, onResponse func(resp protocol.Response, highWatermark int64, err error)) {
 	timeout := r.deadline - m.env.Monotonic()
 	if m.AttemptTimeout > 0 {
 		timeout = min(timeout, m.AttemptTimeout)
 	}
 	if !r.forwarded {
-		m.client.Send(r.req, r.version, timeout, onResponse)
+		m.client.Send(r.req, r.version, timeout, func(resp protocol.Response, err error) { onResponse(resp, -1, err) })
 		return
 	}
 	// The request is encoded now, and not when the connection is ready. It points into the server's
@@ -35,13 +35,16 @@ func (m *Manager) send(r *request, onResponse func(protocol.Response, error)) {
 	sentCtx := r.ctx
 	build := func(v rpc.Versions) (protocol.Request, error) { return downgrade(envelope, &sentCtx, v) }
 	m.client.SendBuilt(build, 0, timeout, func(resp protocol.Response, err error) {
+		highWatermark := int64(-1)
 		if err == nil {
-			resp, err = unwrap(sentCtx.APIKey, sentCtx.APIVersion, resp.(*protocol.EnvelopeResponse))
+			outer := resp.(*protocol.EnvelopeResponse)
+			highWatermark = outer.HighWatermark()
+			resp, err = unwrap(sentCtx.APIKey, sentCtx.APIVersion, outer)
 		}
 		if features, ok := resp.(*protocol.UpdateFeaturesResponse); ok && r.version >= 2 {
 			liftFeatureError(features)
 		}
-		onResponse(resp, err)
+		onResponse(resp, highWatermark, err)
 	})
 }
 

@@ -10,6 +10,7 @@ var withPrivateTags = map[string]bool{
 	"DescribeClusterRequest":                       true,
 	"DescribeClusterResponse":                      true,
 	"DescribeLogDirsResponseDescribeLogDirsResult": true,
+	"EnvelopeResponse":                             true,
 	"FetchRequestFetchPartition":                   true,
 	"FetchRequest":                                 true,
 	"FetchResponse":                                true,
