@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/ottlatest"
@@ -58,7 +59,22 @@ func ExampleCluster_AwaitConsumed() {
 		log.Fatal(err)
 	}
 	defer c.Close()
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.ConsumerGroup("baristas"), kgo.ConsumeTopics("orders"))
+
+	// Without a committed offset, a consumer that starts at the end would race with Produce.
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(c.Addrs()...))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer admin.Close()
+	var start kadm.Offsets
+	start.AddOffset("orders", 0, 0, -1)
+	if err := admin.CommitAllOffsets(context.Background(), "baristas", start); err != nil {
+		log.Fatal(err)
+	}
+	c.Produce("orders", ottlatest.Record{Value: []byte("coffee")})
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.ConsumerGroup("baristas"), kgo.ConsumeTopics("orders"),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -69,8 +85,6 @@ func ExampleCluster_AwaitConsumed() {
 		_ = client.CommitUncommittedOffsets(context.Background())
 	}()
 
-	c.AwaitGroupStable("baristas", 1)
-	c.Produce("orders", ottlatest.Record{Value: []byte("coffee")})
 	c.AwaitConsumed("baristas", "orders")
 	fmt.Println(len(served), "served")
 	// Output: 1 served

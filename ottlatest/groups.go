@@ -12,6 +12,10 @@ import (
 // AwaitGroupStable waits until a group has exactly this many members and is not rebalancing. With 0
 // members, it waits until the group exists and is empty. It works for classic, consumer, share and
 // streams groups.
+//
+// A member looks up its position only after the group is stable. One that starts at the end, as
+// Sarama's and Java's do by default, can therefore skip a record that is written next. Commit the
+// group's offsets before it starts, as the example of [Cluster.AwaitConsumed] does.
 func (c *Cluster) AwaitGroupStable(group string, members int) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("wait until group %s is stable with %d members", group, members), func(k *client) error {
