@@ -159,7 +159,7 @@ node < inspect < monitor;
 backup < monitor;
 inspect, explain < console;
 env/real, protocol < env/process;
-env/process, kerr < cluster/inject < /ottlatest;
+env/process, kerr < cluster/inject < cluster;
 monitor, console, env/memnet, env/process < cluster < /ottlatest;
 
 # the tools

@@ -112,7 +112,7 @@ func (c *Cluster) bestBroker() (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.MaxFunc(brokers, func(a, b *Node) int { return cmp.Compare(a.image().Provenance.Offset, b.image().Provenance.Offset) }), nil
+	return slices.MaxFunc(brokers, func(a, b *Node) int { return cmp.Compare(a.n.Image().Provenance.Offset, b.n.Image().Provenance.Offset) }), nil
 }
 
 // partition is the metadata of a partition.

@@ -1,14 +1,9 @@
 package ottlatest
 
 import (
-	"errors"
-	"fmt"
-	"math"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/cluster/inject"
-	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // Fault selects requests of clients, and says what happens to them. It needs an Error, a Delay or
@@ -42,7 +37,7 @@ type Fault struct {
 func (c *Cluster) Inject(f Fault) *Injection {
 	c.t.Helper()
 	c.check(c.checkBubble())
-	rule, err := f.rule()
+	rule, err := inject.Fault(f).Rule()
 	if err != nil {
 		c.t.Fatalf("ottlatest: inject a fault: %v", err)
 	}
@@ -63,48 +58,3 @@ func (i *Injection) Hits() int { return i.rule.Hits() }
 
 // Remove ends the fault, and releases the requests that it delays. Further calls do nothing.
 func (i *Injection) Remove() { i.rules.Remove(i.rule) }
-
-var faultAPIs = map[string]int16{
-	"Produce":      protocol.KeyProduce,
-	"Fetch":        protocol.KeyFetch,
-	"OffsetCommit": protocol.KeyOffsetCommit,
-	"EndTxn":       protocol.KeyEndTxn,
-}
-
-func (f Fault) rule() (*inject.Rule, error) {
-	key, isSupported := faultAPIs[f.API]
-	code := errorCode(f.Error)
-	switch {
-	case !isSupported:
-		return nil, fmt.Errorf("API %q is not supported; use Produce, Fetch, OffsetCommit or EndTxn", f.API)
-	case key == protocol.KeyEndTxn && f.Topic != "":
-		return nil, errors.New("an EndTxn request names no topic; leave Topic empty")
-	case f.Count < 0:
-		return nil, fmt.Errorf("Count %d is negative; use 0 for a fault that lasts until it is removed", f.Count)
-	case f.Delay < 0:
-		return nil, fmt.Errorf("Delay %v is negative", f.Delay)
-	case f.Error != "" && code == kerr.None:
-		return nil, fmt.Errorf("%q is not a Kafka error; use a name such as NOT_LEADER_OR_FOLLOWER", f.Error)
-	case f.Error != "" && f.LoseResponse:
-		return nil, errors.New("a lost response cannot carry an error; set either Error or LoseResponse")
-	case f.Error == "" && f.Delay == 0 && !f.LoseResponse:
-		return nil, errors.New("the fault has no effect; set Error, Delay or LoseResponse")
-	}
-	return &inject.Rule{
-		APIKey: key, Topic: f.Topic, Count: f.Count,
-		Delay: f.Delay, ErrorCode: code, LoseResponse: f.LoseResponse,
-	}, nil
-}
-
-// errorCode returns the code of the Kafka error with that name, or kerr.None.
-func errorCode(name string) int16 {
-	if name == "NOT_LEADER_FOR_PARTITION" { // the former name, which the Go clients still use
-		return kerr.NotLeaderOrFollower.Code
-	}
-	for code := kerr.UnknownServerError.Code; code <= math.MaxUint8; code++ {
-		if kerr.Name(code) == name {
-			return code
-		}
-	}
-	return kerr.None
-}

@@ -9,8 +9,6 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/process"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Node is a broker, a controller, or both. It is responsive while it is running, unless it is
@@ -42,7 +40,7 @@ func (n *Node) newEnv(o real.Options) env.Env {
 	n.life = process.New(o, process.Options{
 		NoFsync:   n.c.memory != nil,
 		InBubble:  n.c.inBubble,
-		Intercept: func(s process.Socket) process.Interceptor { return n.c.rules.Intercept(s, n.topicName) },
+		Intercept: func(s process.Socket) process.Interceptor { return n.c.rules.Intercept(s, n.n.TopicName) },
 	})
 	if n.cut {
 		n.life.CutOff()
@@ -62,21 +60,6 @@ func (n *Node) onCrash(err error) {
 	n.c.lastCrash.Store(&err)
 	n.c.t.Errorf("ottlatest: %v", err)
 	go n.Kill()
-}
-
-// image returns the node's metadata, which is empty unless the node is running.
-func (n *Node) image() *image.Image {
-	if i := n.n.Inspector(); i != nil {
-		return i.Node().Image()
-	}
-	return image.Empty
-}
-
-func (n *Node) topicName(id uuid.UUID) string {
-	if t := n.image().Topics.ByID(id); t != nil {
-		return t.Name
-	}
-	return ""
 }
 
 // ID returns the node's ID.

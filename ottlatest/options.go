@@ -29,10 +29,7 @@ type topic struct {
 }
 
 func newOptions(opts []Option) (options, error) {
-	o := options{brokers: 1, level: slog.LevelError, settings: []cluster.Setting{
-		{Key: "offsets.topic.num.partitions", Value: "5"},
-		{Key: "transaction.state.log.num.partitions", Value: "5"},
-	}}
+	o := options{brokers: 1, level: slog.LevelWarn, settings: cluster.TestSettings()}
 	for _, opt := range opts {
 		opt(&o)
 	}
@@ -73,5 +70,5 @@ func Setting(key, value string) Option {
 }
 
 // LogLevel sets the lowest level that the nodes log to the test's output. The default is
-// [slog.LevelError].
+// [slog.LevelWarn], at which a node names the mistakes of clients and settings.
 func LogLevel(level slog.Level) Option { return func(o *options) { o.level = level } }

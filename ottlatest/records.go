@@ -133,7 +133,7 @@ func (k *client) transactionCoordinators() (leaders []*Node, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.image().Topics.ByName(transactionLog) == nil {
+	if n.n.Image().Topics.ByName(transactionLog) == nil {
 		return nil, nil
 	}
 	partitions, err := k.partitionsAt(n, transactionLog)

@@ -73,10 +73,11 @@ func (c *Cluster) For(t testing.TB) *Cluster {
 // Close kills all nodes. For a cluster from [New], it also deletes their data. A cluster from
 // [Start] needs no Close.
 func (c *Cluster) Close() {
-	for _, n := range c.nodes {
-		n.Kill()
-	}
 	if c.c != nil {
+		c.c.MuteWarnings()
+		for _, n := range c.nodes {
+			n.Kill()
+		}
 		c.c.Close()
 	}
 	if c.owner == nil {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
@@ -23,16 +22,20 @@ import (
 
 // Options say what cluster is to be made.
 type Options struct {
-	// Dir holds a folder for each node. If nodes are there already they are taken as they are, with their ports and settings.
+	// Dir holds a folder for each node. If nodes are there already they keep their addresses and files.
 	Dir string
 	// Brokers and Controllers are how many. Without controllers the first broker is one too.
 	Brokers, Controllers int
 	// Port is that of the first broker; the other brokers follow, and then the controllers. 0 = any free ones.
 	Port int
+	// RequirePort refuses existing nodes that have another Port.
+	RequirePort bool
+	Remote      Remote
 	// Memory, if set, replaces TCP and Port. Such a cluster cannot outlive its process, so it is
 	// formatted without fsync.
 	Memory *memnet.Network
 	// Settings go into the server.properties of each node, and win over what stands there by itself.
+	// For existing nodes they last until Close.
 	Settings []Setting
 	// Resources are those of the process; the default limits of the nodes follow from them.
 	Resources server.Resources
@@ -57,6 +60,8 @@ type Cluster struct {
 	ports *real.Ports
 	lab   *lab    // nil without Options.Lab
 	Nodes []*Node // brokers first
+
+	isMuted atomic.Bool // see MuteWarnings
 }
 
 // New makes the folders of a cluster, or takes what is there. Nothing runs yet. Errors: folders that belong to a cluster of another
@@ -65,9 +70,8 @@ func New(o Options) (*Cluster, error) {
 	if o.Brokers < 1 || o.Brokers > 100 || o.Controllers < 0 || o.Controllers > 100 {
 		return nil, fmt.Errorf("a cluster of %d brokers and %d controllers: there must be 1 to 100 brokers, and 0 to 100 controllers", o.Brokers, o.Controllers)
 	}
-	if highest := math.MaxUint16 - o.Brokers - max(o.Controllers, 1) + 1; o.Port < 0 || o.Port > highest {
-		return nil, fmt.Errorf("port %d is out of range; use 1 to %d for a cluster of this size, or 0 for free ports",
-			o.Port, highest)
+	if err := o.checkAddresses(); err != nil {
+		return nil, err
 	}
 	if o.Env == nil {
 		o.Env = func(_ *Node, o real.Options) env.Env { return real.New(o) }
@@ -87,7 +91,10 @@ func New(o Options) (*Cluster, error) {
 		err = c.create(e)
 	}
 	if err == nil {
-		err = c.load(e.FS())
+		err = c.load(e.FS(), found)
+	}
+	if err == nil && found {
+		err = c.checkStoredAddresses()
 	}
 	if err == nil && o.Security.protocol() != config.Plaintext && c.ClientFile() == "" {
 		err = fmt.Errorf("%s holds a cluster without security: name another directory", o.Dir)
@@ -181,53 +188,24 @@ func (c *Cluster) create(e env.Env) error {
 	})
 }
 
-func (c *Cluster) choosePorts() (err error) {
-	next := c.o.Port
-	choose := func() (addr string) {
-		switch {
-		case err != nil:
-		case c.o.Memory != nil:
-			addr = c.o.Memory.Reserve()
-		case next > 0:
-			addr = "127.0.0.1:" + strconv.Itoa(next)
-			err = c.ports.ReserveAddr(addr)
-			next++
-		default:
-			addr, err = c.ports.Reserve()
-		}
-		return addr
-	}
-	for _, n := range c.Nodes {
-		if n.Broker {
-			n.Addr = choose()
+// load reads the configurations. The files of an earlier run may lack Options.Settings.
+func (c *Cluster) load(fsys env.FS, isEarlierRun bool) (err error) {
+	var overrides []config.Entry
+	if isEarlierRun {
+		if overrides, err = asEntries(c.o.Settings); err != nil {
+			return err
 		}
 	}
-	for _, n := range c.Nodes {
-		if n.Controller {
-			n.ControllerAddr = choose()
-		}
-	}
-	return err
-}
-
-// load reads the configurations.
-func (c *Cluster) load(fsys env.FS) error {
 	for _, n := range c.Nodes {
 		path := filepath.Join(n.Dir, propertiesFile)
 		text, err := env.ReadFile(fsys, path)
 		if err != nil {
 			return err
 		}
-		if n.cfg, err = config.Load(path, text); err != nil {
+		if n.cfg, err = config.Load(path, text, overrides...); err != nil {
 			return err
 		}
-		for _, l := range n.cfg.Listeners {
-			if n.cfg.IsControllerListener(l.Name) {
-				n.ControllerAddr = l.Addr()
-			} else {
-				n.Addr = l.Addr()
-			}
-		}
+		n.readAddresses()
 	}
 	return nil
 }

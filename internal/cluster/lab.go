@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/cluster/inject"
 	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/process"
@@ -35,11 +37,15 @@ var actions = map[string][]string{
 
 // lab implements console.Lab.
 type lab struct {
-	c *Cluster
+	c     *Cluster
+	rules inject.Rules
 
 	mu       sync.Mutex
 	subjects map[int32]*subject
 	vantage  *inspect.Inspector
+
+	faults      []labFault
+	lastFaultID int
 }
 
 // subject is a node's current incarnation.
@@ -56,7 +62,9 @@ func newLab(c *Cluster) *lab {
 	}
 	c.o.Env = func(n *Node, o real.Options) env.Env { // under mu, or before there is a console
 		s := l.subjects[n.ID]
-		s.env = process.New(o, process.Options{})
+		s.env = process.New(o, process.Options{
+			Intercept: func(socket process.Socket) process.Interceptor { return l.rules.Intercept(socket, n.TopicName) },
+		})
 		return s.env
 	}
 	if onFault := c.o.OnFault; onFault != nil {
@@ -99,7 +107,10 @@ func (l *lab) Nodes() (all []console.LabNode) {
 		if n.Broker {
 			role = "Broker"
 		}
-		all = append(all, console.LabNode{ID: n.ID, Role: role, State: s.state, Error: s.err, Actions: actions[s.state]})
+		all = append(all, console.LabNode{
+			ID: n.ID, Role: role, State: s.state, Error: s.err, Actions: actions[s.state],
+			IsChanging: s.state == starting || s.state == stopping,
+		})
 	}
 	return all
 }
@@ -113,7 +124,7 @@ func (l *lab) Do(id int32, action string) error {
 		return fmt.Errorf("there is no node %d", id)
 	}
 	if !slices.Contains(actions[s.state], action) {
-		return fmt.Errorf("node %d is %s, so %.20q does not apply", id, s.state, action)
+		return fmt.Errorf("node %d is %s, so %.20q does not apply; use %s", id, s.state, action, strings.Join(actions[s.state], ", "))
 	}
 	n := l.c.Nodes[slices.IndexFunc(l.c.Nodes, func(n *Node) bool { return n.ID == id })]
 	switch action {
@@ -178,11 +189,24 @@ func (s *subject) heal() {
 	s.state = running
 }
 
+// Kill ends the nodes of a started cluster with Options.Lab at once. Close must follow.
+func (c *Cluster) Kill() {
+	c.MuteWarnings()
+	c.lab.mu.Lock()
+	defer c.lab.mu.Unlock()
+	for _, n := range c.Nodes {
+		c.lab.subjects[n.ID].kill(n, killed)
+	}
+}
+
 // close undoes the faults that would block a clean shutdown. Without a quorum it kills the nodes,
 // because a broker would wait minutes for its controlled shutdown.
 func (l *lab) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for _, f := range l.faults {
+		l.rules.Remove(f.rule)
+	}
 	margin := 0 // running voters minus the others
 	for _, n := range l.c.Nodes {
 		s := l.subjects[n.ID]

@@ -3,14 +3,17 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Node is one node of a cluster.
@@ -20,6 +23,9 @@ type Node struct {
 	Dir                string // with server.properties, and data below it
 	Addr               string // of the broker, host:port
 	ControllerAddr     string // of the controller, host:port
+	RemoteAddr         string // what the broker advertises for Options.Remote, host:port
+
+	remoteBindAddr string
 
 	c      *Cluster
 	cfg    *config.Node
@@ -90,7 +96,7 @@ func (n *Node) launch() (wait func() error) {
 func (n *Node) open(report func(error)) (*life, error) {
 	o := n.c.EnvOptions()
 	if n.c.o.Logger != nil {
-		o.Logger = n.c.o.Logger(n)
+		o.Logger = slog.New(mutingHandler{n.c.o.Logger(n).Handler(), &n.c.isMuted})
 	}
 	fault := func(err error) {
 		report(err)
@@ -209,4 +215,20 @@ func (n *Node) Inspector() *inspect.Inspector {
 		return nil
 	}
 	return n.life.inspector
+}
+
+// Image returns the node's metadata, which is empty unless the node is running.
+func (n *Node) Image() *image.Image {
+	if i := n.Inspector(); i != nil {
+		return i.Node().Image()
+	}
+	return image.Empty
+}
+
+// TopicName returns the name of a topic, or "" if the node does not know the id.
+func (n *Node) TopicName(id uuid.UUID) string {
+	if t := n.Image().Topics.ByID(id); t != nil {
+		return t.Name
+	}
+	return ""
 }

@@ -30,3 +30,15 @@ func TestTheHTTPPortIsInUse(t *testing.T) {
 		t.Errorf("start when the port is free: %v", err)
 	}
 }
+
+func TestDirectoriesAndSettingsKeepTheirNonASCIICharacters(t *testing.T) {
+	const name = "jörg 日本 😀"
+	c, err := New(Options{Brokers: 1, Dir: t.TempDir() + "/" + name, Settings: []Setting{{"broker.rack", name}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if cfg := c.Nodes[0].Config(); !strings.HasPrefix(cfg.LogDirs[0], c.Dir()) || cfg.String("broker.rack") != name {
+		t.Errorf("log.dirs=%s, broker.rack=%s", cfg.LogDirs, cfg.String("broker.rack"))
+	}
+}

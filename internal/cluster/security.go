@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -88,6 +87,9 @@ func (p *plan) addTLS(fsys env.FS) (string, error) {
 	if p.o.Memory != nil {
 		hosts = append(hosts, memnet.Host)
 	}
+	if p.o.Remote.Host != "" {
+		hosts = append(hosts, p.o.Remote.Host)
+	}
 	keys, err := authority.Issue("localhost", notAfter, hosts...)
 	if err != nil {
 		return "", err
@@ -100,9 +102,6 @@ func (p *plan) addTLS(fsys env.FS) (string, error) {
 	return "ssl.truststore.type=PEM\nssl.truststore.location=" + escapePath(trustStore) + "\n",
 		errors.Join(env.WriteFileAtomic(fsys, trustStore, authority.PEM, 0o644), env.WriteFileAtomic(fsys, keyStore, keys, 0o600))
 }
-
-// escapePath writes a path for a properties file, which is in ISO 8859-1.
-func escapePath(path string) string { return strings.Trim(strconv.QuoteToASCII(path), `"`) }
 
 // plainText is what can stand in a properties file, in JAAS and in --add-scram without escapes.
 var plainText = regexp.MustCompile(`^[^[:^graph:]",\\]+$`)
@@ -129,7 +128,11 @@ func (p *plan) addSASL() (string, error) {
 	p.set("sasl.enabled.mechanisms", "PLAIN,"+strings.Join(scrams, ","))
 	p.set("sasl.mechanism.inter.broker.protocol", "PLAIN")
 	p.set("sasl.mechanism.controller.protocol", "PLAIN")
-	for _, listener := range []string{p.o.Security.protocol(), "CONTROLLER"} {
+	listeners := []string{p.o.Security.protocol(), "CONTROLLER"}
+	if p.o.Remote.Host != "" {
+		listeners = append(listeners, remoteListener)
+	}
+	for _, listener := range listeners {
 		p.set(config.MechanismKey(listener, "PLAIN", "sasl.jaas.config"), plain+";")
 		for _, mechanism := range scrams {
 			p.set(config.MechanismKey(listener, mechanism, "sasl.jaas.config"), kafkaSecurity+"scram.ScramLoginModule required;")

@@ -1,9 +1,14 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf16"
+
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 // DiskReserve is the ottla.log.disk.reserve.bytes of development nodes, 8 MiB. They share a disk with
@@ -15,6 +20,24 @@ const firstController = 101
 
 // propertiesFile is the name of a node's configuration, in its folder.
 const propertiesFile = "server.properties"
+
+// TestSettings returns the settings of a cluster that serves a test. Its internal topics are small,
+// so that the first group or transaction starts quickly.
+func TestSettings() []Setting {
+	return []Setting{{"offsets.topic.num.partitions", "5"}, {"transaction.state.log.num.partitions", "5"}}
+}
+
+// asEntries reads settings as if they stood in a node's file.
+func asEntries(settings []Setting) (all []config.Entry, _ error) {
+	for _, s := range settings {
+		entries, problems := config.ParseProperties("override", []byte(s.Key+"="+escapeNonASCII(s.Value)))
+		if len(problems) > 0 {
+			return nil, errors.Join(problems...)
+		}
+		all = append(all, entries...)
+	}
+	return all, nil
+}
 
 // plan is what the nodes are told of one another.
 type plan struct {
@@ -40,10 +63,16 @@ func (p *plan) properties(n *Node) string {
 	set("process.roles", strings.Join(n.roles(), ","))
 	set("node.id", n.ID)
 	set("controller.quorum.bootstrap.servers", p.bootstrap)
+	protocols := protocol + ":" + protocol + ",CONTROLLER:" + protocol
+	if n.RemoteAddr != "" {
+		set("advertised.listeners", strings.Join(listeners, ",")+","+remoteListener+"://"+n.RemoteAddr)
+		listeners = append(listeners, remoteListener+"://"+n.remoteBindAddr)
+		protocols += "," + remoteListener + ":" + protocol
+	}
 	set("listeners", strings.Join(listeners, ","))
 	set("controller.listener.names", "CONTROLLER")
-	set("listener.security.protocol.map", protocol+":"+protocol+",CONTROLLER:"+protocol)
-	set("log.dirs", strings.ReplaceAll(n.Dir, `\`, `\\`)+"/data")
+	set("listener.security.protocol.map", protocols)
+	set("log.dirs", escapePath(n.Dir)+"/data")
 	set("controller.quorum.election.timeout.ms", 100)
 	set("controller.quorum.election.backoff.max.ms", 100)
 	set("group.initial.rebalance.delay.ms", 0)
@@ -57,7 +86,7 @@ func (p *plan) properties(n *Node) string {
 	set("transaction.state.log.min.isr", min(2, factor))
 	set("share.coordinator.state.topic.min.isr", min(2, factor))
 	for _, s := range slices.Concat(p.security, p.o.Settings) {
-		set(s.Key, s.Value)
+		set(s.Key, escapeNonASCII(s.Value))
 	}
 	return b.String()
 }
@@ -70,4 +99,22 @@ func (n *Node) roles() (roles []string) {
 		roles = append(roles, "controller")
 	}
 	return roles
+}
+
+// escapePath writes a path for a properties file.
+func escapePath(path string) string {
+	return escapeNonASCII(strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(path))
+}
+
+// escapeNonASCII keeps text intact in a properties file, which is read as ISO 8859-1.
+func escapeNonASCII(text string) string {
+	var escaped []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit > unicode.MaxASCII {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		} else {
+			escaped = append(escaped, byte(unit))
+		}
+	}
+	return string(escaped)
 }

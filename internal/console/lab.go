@@ -1,10 +1,9 @@
 package console
 
 import (
+	"errors"
 	"net/http"
-	"strconv"
-
-	"github.com/ottla-io/ottla/internal/acl"
+	"time"
 )
 
 // Lab injects faults into the nodes of a development cluster.
@@ -12,6 +11,32 @@ type Lab interface {
 	Nodes() []LabNode
 	// Do starts one of a node's Actions.
 	Do(node int32, action string) error
+	// Leader and ActiveController return a responsive node, or ErrNoLeader during an election.
+	Leader(topic string, partition int32) (int32, error)
+	ActiveController() (int32, error)
+
+	// Inject adds a request fault to all brokers. Faults lists it until Remove.
+	Inject(RequestFault) (id int, err error)
+	Faults() []LabFault
+	Remove(id int) (_ LabFault, found bool)
+}
+
+// ErrNoLeader is the error of a Lab for a partition or quorum that may soon have a leader again.
+var ErrNoLeader = errors.New("no responsive leader")
+
+// RequestFault says what happens to which requests of clients. See ottlatest.Fault.
+type RequestFault struct {
+	API, Topic   string
+	Count        int
+	Error        string
+	Delay        time.Duration
+	LoseResponse bool
+}
+
+// LabFault is an injected RequestFault.
+type LabFault struct {
+	ID, Hits int
+	RequestFault
 }
 
 // LabNode is a node of a Lab.
@@ -19,11 +44,13 @@ type LabNode struct {
 	ID                 int32
 	Role, State, Error string
 	Actions            []string
+	IsChanging         bool // it is starting or stopping
 }
 
 type labPage struct {
 	Leader    int32
 	Nodes     []LabNode
+	Faults    []LabFault
 	Elections []election
 	Events    []event
 }
@@ -35,24 +62,12 @@ func (r *request) lab() page {
 		return notFound(noLab)
 	}
 	elections, _ := r.cluster.elections(0, 1)
-	return page{Title: "Lab", template: "lab", data: labPage{r.cluster.Leader, r.c.o.Lab.Nodes(), elections, r.events()}}
+	return page{Title: "Lab", template: "lab", data: labPage{r.cluster.Leader, r.c.o.Lab.Nodes(), r.c.o.Lab.Faults(), elections, r.events()}}
 }
 
 func (r *request) labAction() page {
-	if r.c.o.Lab == nil {
-		return notFound(noLab)
+	if result := r.actInLab(); result.status != http.StatusOK {
+		return failed(result.status, result.Error)
 	}
-	if p, denied := r.denied(acl.Alter, acl.ResourceCluster, acl.ClusterName); denied {
-		return p
-	}
-	id, err := strconv.ParseInt(r.http.PostFormValue("node"), 10, 32)
-	if err != nil {
-		return failed(http.StatusBadRequest, "The node must be a number.")
-	}
-	action := r.http.PostFormValue("action")
-	if err := r.c.o.Lab.Do(int32(id), action); err != nil {
-		return failed(http.StatusConflict, sentence(err.Error()))
-	}
-	r.c.log().Info("Lab action", "action", action, "target", id, "principal", r.viewer.Principal)
 	return page{redirect: "/lab"}
 }

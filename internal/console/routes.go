@@ -136,6 +136,8 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 		http.Error(w, "A user name and password are required.", http.StatusUnauthorized)
 	case err != nil:
 		c.askToLogIn(w, loginForm{Next: hr.URL.RequestURI()})
+	case r.isLabCall():
+		c.send(w, r.labCall())
 	case !acquire(r.ctx, c.renders):
 		refuseBusy(w)
 	default:
@@ -153,11 +155,17 @@ func (r *request) render(build builder) (out response) {
 			out = internalError("see the node's log")
 		}
 	}(time.Now())
-	r.viewer = inspect.Viewer{Principal: "User:" + cmp.Or(r.user, "ANONYMOUS"), Address: r.http.RemoteAddr}
-	r.access, r.cluster = r.node.Context(r.viewer), r.c.watcher.snapshot(r.node)
+	r.identify()
+	r.cluster = r.c.watcher.snapshot(r.node)
 	r.img = r.node.Node().Image()
 	r.restoreTopicSuffix()
 	return r.frame(build(r))
+}
+
+// identify sets the principal whose ACLs apply.
+func (r *request) identify() {
+	r.viewer = inspect.Viewer{Principal: "User:" + cmp.Or(r.user, "ANONYMOUS"), Address: r.http.RemoteAddr}
+	r.access = r.node.Context(r.viewer)
 }
 
 func (c *Console) send(w http.ResponseWriter, out response) {

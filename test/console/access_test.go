@@ -35,10 +35,12 @@ func TestHostAndOrigin(t *testing.T) {
 	v.with("Host", "LOCALHOST:1234").expect(http.StatusOK, "/", nil) // as through an SSH tunnel
 	for _, origin := range []string{"http://other.example", "null", "http://127.0.0.1:1"} {
 		v.with("Origin", origin).expect(http.StatusForbidden, "/lab", action("kill", 1))
+		v.with("Origin", origin).expect(http.StatusForbidden, "/lab.json", action("kill", 1))
 	}
 	crossSite := v.with("Sec-Fetch-Site", "cross-site")
 	crossSite.expect(http.StatusForbidden, "/topics.json", nil)
 	crossSite.with("Sec-Fetch-Mode", "navigate").expect(http.StatusForbidden, "/lab", action("kill", 1))
+	crossSite.with("Sec-Fetch-Mode", "navigate").expect(http.StatusForbidden, "/lab.json", action("kill", 1))
 	crossSite.with("Sec-Fetch-Mode", "navigate").expect(http.StatusOK, "/lab?action=kill&node=1", nil)
 	r := v.with("Origin", v.url).expect(http.StatusOK, "/", nil)
 	if !c.Nodes[0].Running() || !strings.HasPrefix(r.header.Get("Content-Security-Policy"), "default-src 'self';") {
@@ -78,6 +80,7 @@ func TestLoginOnAPlaintextCluster(t *testing.T) {
 		v.expect(http.StatusUnauthorized, path, nil)
 	}
 	v.expect(http.StatusUnauthorized, "/lab", action("kill", 1))
+	v.expect(http.StatusUnauthorized, "/lab.json", action("kill", 1))
 	setPassword("first")
 	first := v.logIn("ops", "first")
 	first.await("/", "Log out")
@@ -151,6 +154,7 @@ func TestACLsOverTLS(t *testing.T) {
 	dev.lacks("/group.json?id=audit", "clerk", "payroll")
 
 	ops.expect(http.StatusForbidden, "/lab", action("kill", 2))
+	ops.expect(http.StatusForbidden, "/lab.json", action("kill", 2))
 	admin.lab("stop", 2)
 	admin.await("/problems", "payroll-0")
 	for _, path := range []string{"/", "/problems.json", "/metadata-log.json", "/brokers/1.json", "/lab"} {

@@ -29,14 +29,15 @@ func NewCluster(s *command.Streams) *cobra.Command {
 loopback connections; clients and tools find the first broker at localhost:9092.
 
 Without --data, the data is deleted on exit. With it, each node has a directory there for its server.properties, its log and
-its data, and the next run reuses them. Broker ids start at 1, and controller ids at 101.
+its data, and the next run reuses them and their ports. Broker ids start at 1, and controller ids at 101.
 
 The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its lab page kills, freezes and isolates nodes.`,
 		Example: `  ottla cluster
   ottla cluster --brokers 3 --controllers 3 --data my-cluster
   ottla cluster --brokers 1 --controllers 0 --port 19092 --override num.partitions=6
   ottla cluster --override ottla.http.listener=127.0.0.1:0    # metrics of each node
-  ottla cluster --port 0 --topic orders:3 --json --exit-with-parent    # in a test fixture`,
+  ottla cluster --host host.docker.internal    # also for clients in containers
+  ottla cluster --fixture --topic orders:3    # in a test`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCluster(cmd.Context(), s, cmd) },
 	}
@@ -45,12 +46,15 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 	f.Int("controllers", 3, "the `number` of controllers (default 3); with 0, the first broker is also the controller")
 	f.String("data", "", "a `directory` that keeps the cluster's data (default: a temporary one)")
 	f.Int("port", 9092, "the `port` of the first broker (default 9092; 0 picks free ports); the other nodes use the next ports")
+	f.String("host", "", "the `name` by which containers or other machines reach this one; each broker gets a second listener for them")
+	f.String("bind", "", "the IP `address` of the listeners of --host (default: all; without --secure, they admit anybody)")
 	f.Bool("secure", false, "use TLS, SASL and ACLs, with generated certificates, and write a properties file for clients")
-	f.StringArray("override", nil, "a setting for all nodes of a new cluster, `key=value`; may be repeated. To change it later, edit server.properties")
+	f.StringArray("override", nil, "a setting for all nodes, `key=value`; may be repeated. A new --data stores it; an existing one applies it to this run")
 	f.StringArray("topic", nil, "a topic to create unless it exists, `name[:partitions[:replicas]]`; may be repeated")
 	f.Bool("json", false, "print only one line of JSON with the addresses, when the cluster and its topics are ready")
 	f.Bool("exit-with-parent", false, "shut down when the process that started this one exits")
-	f.String("log-level", "error", "the lowest `level` to log: debug, info, warn or error (the default)")
+	f.Bool("fixture", false, "serve a test: --json, --exit-with-parent, free ports, one broker, as few controllers as possible, small internal topics")
+	f.String("log-level", "warn", "the lowest `level` to log: debug, info, warn (the default) or error")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	nodes.AddTools(s, cmd)
 	if !s.AsKafka {
@@ -61,6 +65,9 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 
 // runCluster runs a cluster until ctx ends, or a node cannot go on.
 func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
+	if isFixture(cmd) {
+		leaveProcessGroup()
+	}
 	o, err := clusterOptions(cmd)
 	if err != nil {
 		return err
@@ -69,7 +76,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	if err != nil {
 		return err
 	}
-	if follow, _ := cmd.Flags().GetBool("exit-with-parent"); follow {
+	if follow, _ := cmd.Flags().GetBool("exit-with-parent"); follow || isFixture(cmd) {
 		var stop context.CancelFunc
 		ctx, stop = untilParentExits(ctx)
 		defer stop()
@@ -110,17 +117,24 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	if err != nil {
 		return clusterError(err)
 	}
-	defer c.Close()
+	hasStarted := false
+	defer func() {
+		if hasStarted && !kept {
+			c.Kill() // a clean shutdown would flush data that is about to be deleted
+		}
+		c.Close()
+	}()
 	for _, n := range c.Nodes {
 		if loggers[n.ID], err = outputs.logger(n.Config()); err != nil {
 			return clusterError(err)
 		}
 	}
 	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, func(consoleURL string) error {
+		hasStarted = true
 		if err := createTopics(ctx, s, c, topics); err != nil {
 			return err
 		}
-		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
+		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON || isFixture(cmd) {
 			return printAddresses(s.Out, c, consoleURL)
 		}
 		describeCluster(s, c, kept, time.Since(began), consoleURL)
@@ -168,6 +182,14 @@ func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	o.Controllers, _ = f.GetInt("controllers")
 	o.Dir, _ = f.GetString("data")
 	o.Port, _ = f.GetInt("port")
+	o.RequirePort = f.Changed("port")
+	o.Remote = cluster.Remote{Host: command.Text(cmd, "host"), Bind: command.Text(cmd, "bind")}
+	if o.Remote.Bind != "" && o.Remote.Host == "" {
+		return o, command.Usage("--bind needs --host, the name by which clients reach that address")
+	}
+	if isFixture(cmd) {
+		applyFixtureDefaults(cmd, &o)
+	}
 	if secure, _ := f.GetBool("secure"); secure {
 		o.Security = cluster.Security{TLS: true, SASL: true, ACLs: true}
 	}
@@ -208,6 +230,9 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 	if path := c.ClientFile(); path != "" {
 		fmt.Fprintf(s.Out, "The super user %s connects with --command-config %s\n", cluster.SuperUser, path)
 	}
+	if remote := c.RemoteBootstrapServers(); remote != "" {
+		fmt.Fprintf(s.Out, "Containers and other machines connect to %s\n", remote)
+	}
 	where := "its data will be gone when it ends"
 	if kept {
 		where = "its data is in " + c.Dir()
@@ -222,7 +247,12 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 // clusterError names the program in front of every problem, and adds the remedy for a
 // busy port or an unwritable directory.
 func clusterError(err error) error {
+	perNode, _ := errors.AsType[cluster.PerNodeError](err)
 	switch {
+	case strings.HasSuffix(perNode.Key, "listeners"):
+		err = fmt.Errorf("%w. Choose ports with --port, and serve containers with --host", err)
+	case perNode.Key != "":
+		err = fmt.Errorf("%w. Choose the directory with --data", err)
 	case errors.Is(err, syscall.EADDRINUSE):
 		err = fmt.Errorf("%w. Stop what listens there, or choose other ports with --port", err)
 	case isFileError(err, syscall.EACCES), isFileError(err, syscall.EROFS), isFileError(err, syscall.ENOTDIR):

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,6 +20,31 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cluster"
 )
+
+func isFixture(cmd *cobra.Command) bool {
+	fixture, _ := cmd.Flags().GetBool("fixture")
+	return fixture
+}
+
+// applyFixtureDefaults gives a cluster the defaults of ottlatest, where no flag says otherwise.
+func applyFixtureDefaults(cmd *cobra.Command, o *cluster.Options) {
+	f := cmd.Flags()
+	if !f.Changed("port") {
+		o.Port = 0
+	}
+	if !f.Changed("brokers") {
+		o.Brokers = 1
+	}
+	if !f.Changed("controllers") {
+		o.Controllers = 0
+		if o.Brokers > 1 {
+			o.Controllers = 1 // so that a test can kill any broker
+		}
+	}
+	if o.Dir == "" { // stored groups and transactions depend on their topics' partition counts
+		o.Settings = cluster.TestSettings()
+	}
+}
 
 // initialTopic is a value of --topic. A count of -1 stands for the cluster's default.
 type initialTopic struct {
@@ -68,7 +94,9 @@ func createTopics(ctx context.Context, s *command.Streams, c *cluster.Cluster, t
 	for _, t := range topics {
 		result, err := client.Kadm().CreateTopic(ctx, t.partitions, t.replicas, nil, t.name)
 		switch {
-		case err == nil, errors.Is(err, kerr.TopicAlreadyExists):
+		case err == nil:
+		case errors.Is(err, kerr.TopicAlreadyExists):
+			t.warnIfDifferent(c.Nodes[0])
 		case result.ErrMessage != "":
 			return fmt.Errorf("--topic %s: %s", t.name, result.ErrMessage)
 		default:
@@ -85,6 +113,19 @@ func createTopics(ctx context.Context, s *command.Streams, c *cluster.Cluster, t
 		}
 	}
 	return nil
+}
+
+// warnIfDifferent compares the flag with the topic that an earlier run has created.
+func (t initialTopic) warnIfDifferent(n *cluster.Node) {
+	stored := n.Image().Topics.ByName(t.name)
+	if stored == nil {
+		return
+	}
+	partitions, replicas := len(stored.Partitions), len(stored.Partitions[0].Replicas)
+	if t.partitions > 0 && int(t.partitions) != partitions || t.replicas > 0 && int(t.replicas) != replicas {
+		n.Inspector().Node().Env().Logger().Warn("An existing topic differs from --topic and stays as it is; change it with ottla topics",
+			"topic", t.name, "partitions", partitions, "replicas", replicas)
+	}
 }
 
 func knowsLeaders(ctx context.Context, client *admin.Client, brokerID int32, topics []initialTopic) bool {
@@ -118,7 +159,8 @@ func printAddresses(w io.Writer, c *cluster.Cluster, consoleURL string) error {
 		Dir              string `json:"dir"`
 		Console          string `json:"console,omitempty"`
 		ClientConfig     string `json:"clientConfig,omitempty"`
-	}{c.BootstrapServers(), nodes, c.Dir(), consoleURL, c.ClientFile()})
+		Remote           string `json:"remoteBootstrapServers,omitempty"`
+	}{c.BootstrapServers(), nodes, c.Dir(), consoleURL, c.ClientFile(), c.RemoteBootstrapServers()})
 }
 
 // untilParentExits returns a context that ends when the process gets another parent. It polls,

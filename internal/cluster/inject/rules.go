@@ -1,7 +1,7 @@
 // Package inject makes the requests of clients fail, wait or lose their responses. It rewrites the
 // frames between a connection and an unmodified broker.
 //
-// Called by ottlatest, which adds the rules, and by env/process, which passes the frames.
+// Called by ottlatest and the lab, which add the rules, and by env/process, which passes the frames.
 //
 // Never touches the traffic between nodes, or a frame that it cannot decode.
 package inject

@@ -37,9 +37,12 @@ var (
 func nextPort() int { return firstPort + int((portOrigin+portsTried.Add(1))%(endPort-firstPort)) }
 
 // Reserve binds a free loopback port and returns its host:port.
-func (p *Ports) Reserve() (addr string, err error) {
+func (p *Ports) Reserve() (addr string, err error) { return p.ReserveOn("127.0.0.1") }
+
+// ReserveOn is like Reserve for another IP address.
+func (p *Ports) ReserveOn(host string) (addr string, err error) {
 	for range 1000 {
-		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPort()))
+		addr = net.JoinHostPort(host, strconv.Itoa(nextPort()))
 		if err = p.ReserveAddr(addr); err == nil {
 			return addr, nil
 		}
