@@ -77,6 +77,7 @@ type build struct {
 }
 
 func (b *build) name() string     { return fmt.Sprintf("ottla_%s_%s_%s", b.version, b.os, b.arch) }
+func (b *build) platform() string { return b.os + "/" + b.arch }
 func (b *build) binary() string   { return filepath.Join(b.work, "ottla") }
 func (b *build) licenses() string { return filepath.Join(b.work, "LICENSES") }
 

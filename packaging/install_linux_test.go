@@ -18,7 +18,8 @@ func TestUnknownPlatform(t *testing.T) {
 
 func TestChecksums(t *testing.T) {
 	m := machine{t: t, dir: filepath.Dir(artifactPath(t, ".deb"))}
-	contains(t, m.run("sha256sum", "--check", checksumFile), ".tar.gz: OK", ".deb: OK", ".rpm: OK", ".oci.tar: OK")
+	contains(t, m.run("sha256sum", "--check", checksumFile), ".tar.gz: OK", ".deb: OK", ".rpm: OK", ".oci.tar: OK",
+		".whl: OK", ".tgz: OK", ".jar: OK", ".pom: OK")
 }
 
 func TestArchive(t *testing.T) {

@@ -32,20 +32,23 @@ func main() {
 
 // artifact is one file of a release.
 type artifact struct {
-	suffix string
-	write  func(io.Writer) error
+	name  string
+	write func(io.Writer) error
 }
 
 func (b *build) artifacts() []artifact {
 	if b.os != "linux" {
-		return []artifact{{".tar.gz", b.writeArchive}}
+		return []artifact{{b.name() + ".tar.gz", b.writeArchive}}
 	}
-	all := []artifact{{".tar.gz", b.writeArchive}, {".deb", b.writeDeb}, {".rpm", b.writeRPM}, {".oci.tar", b.writeImage}}
+	all := []artifact{
+		{b.name() + ".tar.gz", b.writeArchive}, {b.name() + ".deb", b.writeDeb},
+		{b.name() + ".rpm", b.writeRPM}, {b.name() + ".oci.tar", b.writeImage},
+	}
 	if !hasAPT() {
 		fmt.Fprintf(os.Stderr, "packaging: leaving out %s%s, which needs apt-get and dpkg-deb\n", b.name(), shellImageSuffix)
 		return all
 	}
-	return append(all, artifact{shellImageSuffix, b.writeShellImage})
+	return append(all, artifact{b.name() + shellImageSuffix, b.writeShellImage})
 }
 
 // run writes the artifacts of the platforms, and their checksums, to the directory out.
@@ -62,36 +65,36 @@ func run(out string, platforms []string, log io.Writer) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	var sums bytes.Buffer
-	for _, p := range platforms {
-		if err := r.pack(p, out, io.MultiWriter(&sums, log)); err != nil {
-			return fmt.Errorf("%s: %w", p, err)
-		}
-	}
-	return os.WriteFile(filepath.Join(out, checksumFile), sums.Bytes(), 0o644)
-}
-
-// pack writes the artifacts of one platform, and a line for each in the format of sha256sum.
-func (r release) pack(platform, out string, sums io.Writer) error {
-	work, err := os.MkdirTemp("", "ottla-packaging")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(work)
-	b, err := r.compile(platform, work)
-	if err != nil {
-		return err
-	}
-	for _, a := range b.artifacts() {
-		var data bytes.Buffer
-		name := b.name() + a.suffix
-		if err := a.write(&data); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		if err := os.WriteFile(filepath.Join(out, name), data.Bytes(), 0o644); err != nil {
+	var builds []*build
+	var artifacts []artifact
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(platforms))) {
+		work, err := os.MkdirTemp("", "ottla-packaging")
+		if err != nil {
 			return err
 		}
-		fmt.Fprintf(sums, "%x  %s\n", sha256.Sum256(data.Bytes()), name)
+		defer os.RemoveAll(work)
+		b, err := r.compile(p, work)
+		if err != nil {
+			return fmt.Errorf("%s: %w", p, err)
+		}
+		builds = append(builds, b)
+		artifacts = append(artifacts, b.artifacts()...)
 	}
-	return nil
+	return writeArtifacts(out, append(artifacts, r.wrappers(builds)...), log)
+}
+
+// writeArtifacts also writes a line for each in the format of sha256sum, to checksumFile and to log.
+func writeArtifacts(out string, artifacts []artifact, log io.Writer) error {
+	var sums bytes.Buffer
+	for _, a := range artifacts {
+		var data bytes.Buffer
+		if err := a.write(&data); err != nil {
+			return fmt.Errorf("%s: %w", a.name, err)
+		}
+		if err := os.WriteFile(filepath.Join(out, a.name), data.Bytes(), 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(io.MultiWriter(&sums, log), "%x  %s\n", sha256.Sum256(data.Bytes()), a.name)
+	}
+	return os.WriteFile(filepath.Join(out, checksumFile), sums.Bytes(), 0o644)
 }

@@ -3,10 +3,7 @@
 package main
 
 import (
-	"bufio"
-	"encoding/json"
 	"flag"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,46 +50,5 @@ func TestTestcontainers(t *testing.T) {
 				t.Errorf("want a record from each of %d containers:\n%s", c.containers, out)
 			}
 		})
-	}
-}
-
-func newFixtureWorkspace(t *testing.T) machine {
-	t.Helper()
-	setUpImageTest(t)
-	m := newWorkspace(t, "../examples/fixtures")
-	check(t, os.Symlink(newContainer(t).path(installed), m.path("ottla")))
-	return m
-}
-
-func TestFixtures(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct{ command, passed string }{
-		"pytest": {"python -m pytest", "1 passed"},
-		"node":   {"node --test --test-reporter=tap orders.test.mjs", "# pass 1"},
-		"junit": {
-			"javac OrdersTest.java && java org.junit.platform.console.ConsoleLauncher execute --select-class OrdersTest",
-			"1 tests successful",
-		},
-	} {
-		t.Run(name, func(t *testing.T) { contains(t, newFixtureWorkspace(t).run("sh", "-c", c.command), c.passed) })
-	}
-}
-
-func TestFixturesLeaveNothingWhenKilled(t *testing.T) {
-	parent := newFixtureWorkspace(t).command([]string{"sh", "-c", "ottla cluster --port 0 --topic orders --json --exit-with-parent & wait"})
-	out, err := parent.StdoutPipe()
-	check(t, err)
-	check(t, parent.Start())
-	var cluster struct{ Dir string }
-	lines := bufio.NewReader(out)
-	check(t, json.NewDecoder(lines).Decode(&cluster))
-	_, err = os.Stat(cluster.Dir)
-	check(t, err)
-	check(t, parent.Process.Kill())
-	_, err = io.Copy(io.Discard, lines) // until the cluster has exited
-	check(t, err)
-	_ = parent.Wait()
-	if _, err := os.Stat(cluster.Dir); !os.IsNotExist(err) {
-		t.Errorf("%s remains: %v", cluster.Dir, err)
 	}
 }

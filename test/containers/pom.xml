@@ -1,13 +1,11 @@
-<!-- The jars of KafkaModule.java and of examples/fixtures/OrdersTest.java. -->
+<!-- The jars of KafkaModule.java. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.ottla</groupId>
   <artifactId>containers</artifactId>
   <version>0</version>
   <dependencies>
-    <dependency><groupId>com.fasterxml.jackson.core</groupId><artifactId>jackson-databind</artifactId><version>2.18.2</version></dependency>
     <dependency><groupId>org.testcontainers</groupId><artifactId>kafka</artifactId><version>1.21.3</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.1.0</version></dependency>
-    <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>1.11.4</version></dependency>
   </dependencies>
 </project>

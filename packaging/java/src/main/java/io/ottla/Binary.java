@@ -1,0 +1,65 @@
+package io.ottla;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Locale;
+
+/** Unpacks this platform's binary from the jar, once for each user and build. */
+final class Binary {
+  private Binary() {}
+
+  static synchronized Path path() {
+    Path cache = cacheDirectory();
+    try (InputStream checksum = open("ottla.sha256")) {
+      String build = new String(checksum.readAllBytes(), StandardCharsets.US_ASCII);
+      Path binary = cache.resolve(build).resolve("ottla");
+      if (!Files.isExecutable(binary)) {
+        unpack(binary);
+      }
+      return binary;
+    } catch (IOException e) {
+      throw new OttlaException(
+          "unpack the binary into " + cache + " (-Dottla.cache.dir names another directory)", e);
+    }
+  }
+
+  /** Renames a complete file, because other JVMs may be unpacking or running the same binary. */
+  private static void unpack(Path binary) throws IOException {
+    Path partial = Files.createTempFile(Files.createDirectories(binary.getParent()), "ottla", null);
+    try (InputStream contents = open("ottla")) {
+      Files.copy(contents, partial, StandardCopyOption.REPLACE_EXISTING);
+      Files.setPosixFilePermissions(partial, PosixFilePermissions.fromString("rwxr-xr-x"));
+      Files.move(partial, binary, StandardCopyOption.ATOMIC_MOVE);
+    } finally {
+      Files.deleteIfExists(partial);
+    }
+  }
+
+  private static Path cacheDirectory() {
+    String base = System.getenv().getOrDefault("XDG_CACHE_HOME", "");
+    if (base.isEmpty()) {
+      base = System.getProperty("user.home") + "/.cache";
+    }
+    return Path.of(System.getProperty("ottla.cache.dir", base + "/ottla"));
+  }
+
+  private static InputStream open(String name) {
+    String os = System.getProperty("os.name").toLowerCase(Locale.ROOT);
+    String cpu = System.getProperty("os.arch");
+    String platform =
+        (os.startsWith("mac") ? "darwin" : os)
+            + "/"
+            + cpu.replace("x86_64", "amd64").replace("aarch64", "arm64");
+    InputStream resource = Binary.class.getResourceAsStream(platform + "/" + name);
+    if (resource == null) {
+      throw new OttlaException(
+          "this jar has no binary for " + platform + "; Ottla is built for Linux and macOS");
+    }
+    return resource;
+  }
+}

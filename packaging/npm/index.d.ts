@@ -1,0 +1,79 @@
+/// <reference lib="esnext.disposable" />
+
+export interface ClusterOptions {
+  /** The number of brokers, with ids from 1. The default is 1. */
+  brokers?: number;
+  /** The number of dedicated controllers, with ids from 101. By default, several brokers get one. */
+  controllers?: number;
+  /** The topics to create, with their partition counts. */
+  topics?: Record<string, number>;
+  /** Keys of server.properties, for all nodes. */
+  settings?: Record<string, string | number | boolean>;
+  /** Further flags of `ottla cluster`. */
+  args?: readonly string[];
+  /** Gets each warning and error of the nodes. By default they go to standard error. */
+  onWarning?: (line: string) => void;
+}
+
+export type NodeAction =
+  | "kill" | "stop" | "start" | "freeze" | "thaw" | "isolate" | "reconnect"
+  | "hang disk" | "fill disk" | "heal disk" | "corrupt" | "status";
+
+/** A node by id, the active controller, or the leader of a topic's partition, by default 0. */
+export type NodeSelector = { node: number | "controller" } | { leaderOf: string; partition?: number };
+
+/** Selects requests of clients. It needs `error`, `delayMs` or `loseResponse`. */
+export interface RequestFault {
+  api: "Produce" | "Fetch" | "OffsetCommit" | "EndTxn";
+  topic?: string;
+  /** The number of requests to affect. Without it, the fault lasts until it is removed. */
+  count?: number;
+  /** The name of a Kafka error, such as "NOT_ENOUGH_REPLICAS". */
+  error?: string;
+  delayMs?: number;
+  /** The broker applies the request, and closes the connection instead of responding. */
+  loseResponse?: boolean;
+}
+
+export interface NodeStatus {
+  node: number;
+  state: string;
+}
+
+export interface FaultStatus {
+  id: number;
+  /** The number of requests that the fault has affected. */
+  hits: number;
+}
+
+/** A running cluster, which ends with `close()` or with this process. */
+export interface Cluster extends AsyncDisposable {
+  /** The host:port of each broker. */
+  readonly brokers: string[];
+  /** The same, separated by commas. */
+  readonly bootstrapServers: string;
+  /** With `--host`, the addresses for clients in containers. */
+  readonly remoteBootstrapServers: string | undefined;
+  /** The web console, unless a setting has turned it off. */
+  readonly consoleUrl: string | undefined;
+  /** Has a subdirectory for each node. */
+  readonly directory: string;
+  /** With `--secure`, the path of the super user's properties file. */
+  readonly clientConfig: string | undefined;
+  /** The nodes' warnings and errors so far. A healthy cluster has none. */
+  readonly warnings: string;
+
+  /** Begins or ends a fault, or rejects with the reason. */
+  fault(action: NodeAction, fields: NodeSelector): Promise<NodeStatus>;
+  fault(action: "inject", fields: RequestFault): Promise<FaultStatus>;
+  fault(action: "remove" | "status", fields: { id: number }): Promise<FaultStatus>;
+
+  /** Stops the cluster and deletes its data. Further calls do nothing. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts a cluster on free ports, and resolves when it and its topics are ready. A failed start
+ * rejects with the server's message.
+ */
+export function startCluster(options?: ClusterOptions): Promise<Cluster>;

@@ -1,0 +1,66 @@
+#!/usr/bin/env bash
+# Checks the packages for Python, npm and Maven. Needs Go, Python, Node, a JDK and Maven.
+#
+#   packaging/wrappers.sh lint     linters and type checkers
+#   packaging/wrappers.sh test     installs the built files and runs real clients; arguments go to go test
+#   packaging/wrappers.sh bench    the start of a fixture beside that of Kafka
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")"
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/ottla-wrappers
+
+install_linters() {
+	local version
+	version=$(declare -f install_linters | cat - java/linters.xml | cksum)
+	[ "$(cat "$tools/installed" 2>/dev/null)" != "$version" ] || return 0
+	rm -rf "$tools"/{venv,jars}
+	python3 -m venv "$tools/venv"
+	"$tools/venv/bin/pip" -q install ruff==0.17.8 mypy==2.5.0 pytest==9.2.0
+	npm install --silent --ignore-scripts --prefix "$tools" \
+		eslint@9.39.5 @eslint/js@9.39.5 globals@17.15.1 typescript@5.9.3 @types/node@20.19.43
+	mvn -q -B -f java/linters.xml dependency:copy-dependencies -DoutputDirectory="$tools/jars"
+	echo "$version" >"$tools/installed"
+}
+
+lint_python() {
+	ruff check --quiet --no-cache --config python/ruff.toml python ../examples/python
+	ruff format --quiet --diff --no-cache --config python/ruff.toml python ../examples/python
+	mypy --strict --no-error-summary --python-version 3.10 --cache-dir "$tools/mypy" python/ottla
+}
+
+lint_node() {
+	(cd .. && NODE_PATH=$tools/node_modules eslint --config packaging/npm/eslint.config.js packaging/npm examples/node)
+	tsc --project npm --typeRoots "$tools/node_modules/@types"
+}
+
+lint_java() {
+	java -cp "$tools/jars/*" -Dorg.checkstyle.google.severity=error com.puppycrawl.tools.checkstyle.Main \
+		-c /google_checks.xml java/src ../examples/java/src
+	javac --release 11 -Xlint:all,-path -Xdoclint:all,-missing -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" \
+		java/src/main/java/io/ottla/*.java
+}
+
+lint() {
+	install_linters
+	PATH=$tools/venv/bin:$tools/node_modules/.bin:$PATH
+	local pids=() status=0
+	for language in python node java; do
+		"lint_$language" &
+		pids+=($!)
+	done
+	for pid in "${pids[@]}"; do wait "$pid" || status=1; done
+	return $status
+}
+
+case ${1:-} in
+lint) lint ;;
+test) go test -count=1 -tags interop -run Wrapper . -tools "$tools" "${@:2}" ;;
+bench)
+	KAFKA_LIBS=$(../test/interop/libs.sh)
+	export KAFKA_LIBS
+	go test -tags interop -run '^$' -bench WrapperStart -benchtime 5x . -tools "$tools" "${@:2}"
+	;;
+*)
+	echo "usage: $0 lint|test|bench" >&2
+	exit 2
+	;;
+esac
