@@ -2,10 +2,11 @@
 // and ReplicaFetcherThread).
 //
 // Each leader has num.replica.fetchers fetchers, and each fetcher repeats one round: it flushes
-// the logs that need it (flush.go), sends a Fetch (request.go), and appends or truncates as the
-// response says (response.go). The next request's offsets tell the leader what the follower has.
-// With an Ottla leader, the session becomes a stream (stream.go), in which the records arrive
-// without a request.
+// the logs that need it (flush.go), sends their positions (request.go), and appends or truncates as the
+// leader says (response.go). The next round's offsets tell the leader what the follower has.
+//
+// The round runs over one of two transports. Each session starts with Fetch requests (poller.go). With an
+// Ottla leader, it becomes a stream (stream.go), in which the records arrive without a request.
 //
 // Called by replica.Manager when it applies metadata. Each fetcher runs on its own event queue.
 //

@@ -62,6 +62,12 @@ func (fs *fallbacks) forget(leader int32, now time.Duration) bool {
 	return true
 }
 
+// streamFailures counts a fetcher's streams that have failed since its last stable one or fallback.
+type streamFailures struct {
+	count int
+	last  error
+}
+
 // mayStream reports whether the fetcher asks for a stream.
 func (f *fetcher) mayStream() bool {
 	fb, _ := f.m.fallbacks.get(f.id.leader)
@@ -76,30 +82,31 @@ func (f *fetcher) countStreamEnd(st *stream, err error) {
 	}
 	f.m.env.Logger().Debug("Stream from the leader failed", "leader", f.id.leader, "error", err)
 	if errors.Is(err, rpc.ErrTimeout) || st.lastPushAt-st.openedAt < earlyEnd {
-		f.streamFailures, f.streamErr = f.streamFailures+1, err
+		f.streamFailures.count++
+		f.streamFailures.last = err
 	}
 }
 
 // checkStreamFailures runs after a Fetch has succeeded, which shows that neither the leader nor the link is
 // down. After a fallback, one failure is enough for the next.
 func (f *fetcher) checkStreamFailures() {
-	if f.streamFailures == 0 {
+	if f.streamFailures.count == 0 {
 		return
 	}
-	if _, hasFallenBack := f.m.fallbacks.get(f.id.leader); !hasFallenBack && f.streamFailures < maxStreamFailures {
+	if _, hasFallenBack := f.m.fallbacks.get(f.id.leader); !hasFallenBack && f.streamFailures.count < maxStreamFailures {
 		return
 	}
-	f.streamFailures = 0
+	f.streamFailures.count = 0
 	if f.m.fallbacks.begin(f.id.leader, f.m.env.Monotonic()) {
 		f.m.env.Logger().Warn("Replicating with Fetch, because streams from the leader keep failing; if a proxy between the brokers "+
 			"expects one response for each request, bypass it or set ottla.replica.streaming.enable=false",
-			"leader", f.id.leader, "address", f.client.Addr(), "error", f.streamErr)
+			"leader", f.id.leader, "address", f.client.Addr(), "error", f.streamFailures.last)
 	}
 }
 
 // onStreamStable runs at each probe of a stream that has lasted for stableAfter.
 func (f *fetcher) onStreamStable() {
-	f.streamFailures = 0
+	f.streamFailures.count = 0
 	if f.m.fallbacks.forget(f.id.leader, f.m.env.Monotonic()) {
 		f.m.env.Logger().Info("Streaming from the leader again", "leader", f.id.leader)
 	}

@@ -3,7 +3,6 @@ package fetcher
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -15,8 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// fetcher replicates partitions from one leader (Kafka's ReplicaFetcherThread). It has one request
-// in flight at a time, or a stream (stream.go). It uses a fetch session, so a request lists only the
+// fetcher replicates partitions from one leader (Kafka's ReplicaFetcherThread). It repeats one round,
+// sendNext, over either transport. It uses a fetch session, so a request lists only the
 // partitions that have changed (KIP-227). Its fields are accessed only by events on its queue.
 type fetcher struct {
 	m              *Manager
@@ -34,30 +33,49 @@ type fetcher struct {
 	inFlight bool // a request is in flight
 	closed   bool
 	timer    env.Timer // set while no response will end a backoff
-	// awaitsStep is set from a request that was limited for a throttle until throttled records arrive.
-	awaitsStep bool
 
-	sentAt        time.Duration // when the last fetch was sent
-	nextInterrupt time.Duration // the earliest time at which a fetch may be interrupted again
-	interrupting  bool          // an interrupt is scheduled
+	transport transport // poller, or a stream
+	poller    poller
 
 	sessionID    int32
 	sessionEpoch int32
 	toForget     []*partitionState // partitions that the next request removes from the session
 
-	stream *stream // nil while the fetcher sends Fetch requests
-	// streamFailures counts the streams that have failed since the last stable one or fallback. streamErr has ended the last.
-	streamFailures int
-	streamErr      error
-	// hasResponse is set if the last Fetch has succeeded, so that the leader had its chance to offer a stream.
-	hasResponse  bool
-	sendIsPosted bool
-	unflushed    []*partitionState // the partitions of a stream that wait for the next fsync
-	flushes      int               // that run in the background
+	streamFailures streamFailures
+	unflushed      []*partitionState // the partitions of a stream that wait for the next fsync
+	flushes        int               // that run in the background
 
 	unsavedStarts []unsavedStart
 	failures      failureLog
 	wait          *responseWait
+}
+
+// transport carries a fetcher's positions to the leader, and passes the records that come back to
+// handlePartition. A poller does so with one Fetch at a time, and a stream without waiting for responses.
+type transport interface {
+	// isBusy reports whether the next round must wait for a response.
+	isBusy() bool
+	// flushLater takes over the fsync that a partition needs, or returns false if the round must wait for it.
+	flushLater(state *partitionState) bool
+	// throttle may make a partition back off for its replication throttles.
+	throttle(state *partitionState, now time.Duration)
+	// send ends a round, and sees to it that another follows.
+	send(r round)
+	// entry returns what to send for a partition whose log is as e says.
+	entry(state *partitionState, e sessionEntry) (_ sessionEntry, seek protocol.StreamFlags)
+	// revisits reports whether each round must check the high watermark that a partition reports.
+	revisits(state *partitionState) bool
+	// interrupt hurries the next round, because a partition's leader has changed.
+	interrupt()
+	// sendSoon starts a round after an event of a kind that comes in bulk.
+	sendSoon()
+}
+
+// round sorts the dirty partitions by what can be done for them now.
+type round struct {
+	now               time.Duration
+	ready, outOfRange []*partitionState
+	firstBackoffEnd   time.Duration // of the others, or -1
 }
 
 // partitionID identifies a partition in a response.
@@ -103,10 +121,13 @@ type sessionEntry struct {
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
-	return &fetcher{
+	f := &fetcher{
 		m: m, id: id, client: m.newLeaderClient(id), queue: &fetcherQueue{Queue: m.env.NewQueue(id.String())},
 		byID: map[partitionID]*partitionState{}, wait: m.waits.add(id.leader),
 	}
+	f.poller.f = f
+	f.transport = &f.poller
+	return f
 }
 
 func (m *Manager) newLeaderClient(id fetcherID) *rpc.Client {
@@ -114,31 +135,6 @@ func (m *Manager) newLeaderClient(id fetcherID) *rpc.Client {
 		Name:     fmt.Sprint("broker ", id.leader),
 		ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id),
 		Address:  func() string { return m.address(id.leader) },
-	})
-}
-
-// interruptDelay is how long interrupt waits before it closes the connection. A fetch that the
-// leader answers at once completes within this time, and needs no interrupt.
-const interruptDelay = 20 * time.Millisecond
-
-// interrupt abandons the fetch in flight, so that the next fetch can include a partition whose
-// leader has just changed. The leader may hold the current fetch for replica.fetch.wait.max.ms, and
-// acks=all producers of that partition would wait for this follower all that time. The only way to
-// cancel a fetch is to close the connection, so a fetcher interrupts at most once per
-// replica.fetch.wait.max.ms.
-func (f *fetcher) interrupt() {
-	now, sentAt := f.m.env.Monotonic(), f.sentAt
-	if !f.inFlight || f.stream != nil || f.interrupting || now < f.nextInterrupt || now >= sentAt+f.m.cfg.MaxWait {
-		return
-	}
-	f.interrupting = true
-	f.queue.After(interruptDelay, "interrupt", func() {
-		f.interrupting = false
-		if f.inFlight && f.stream == nil && f.sentAt == sentAt {
-			f.nextInterrupt = now + f.m.cfg.MaxWait
-			f.client.Close()
-			f.client = f.m.newLeaderClient(f.id)
-		}
 	})
 }
 
@@ -158,25 +154,14 @@ func (f *fetcher) follow(p *replica.Partition, epoch int32) {
 			f.updatePosition(state)
 			f.markDirty(state)
 			if epoch > 0 { // a leader change; epoch 0 is a newly created partition
-				f.interrupt()
+				f.transport.interrupt()
 			}
 		}
 		if p.WantsToStartOver() {
 			f.markDirty(f.partitions[i])
 		}
-		f.sendAfterPosted()
+		f.transport.sendSoon()
 	})
-}
-
-// sendAfterPosted is sendNext for the events that come in bulk. A stream waits for those that are already
-// posted, so that a leader change of many partitions takes few updates.
-func (f *fetcher) sendAfterPosted() {
-	if f.stream == nil {
-		f.sendNext()
-	} else if !f.sendIsPosted {
-		f.sendIsPosted = true
-		f.queue.Post("send update", func() { f.sendIsPosted = false; f.sendNext() })
-	}
 }
 
 // unfollow stops replicating a partition. It may be called from any goroutine.
@@ -223,13 +208,12 @@ func (f *fetcher) markDirty(state *partitionState) {
 // pruneDirty runs after a request has been built, and removes the partitions from f.dirty that need
 // no attention until a response mentions them. A partition stays dirty if its next request can
 // change even without a response: it is backing off, out of range or throttled, or it has reported
-// a high watermark, which it stops doing when consumers stop reading from this follower. A stream has too
-// many rounds for that last check, and makes it at the partition's next push.
+// a high watermark, which it stops doing when consumers stop reading from this follower.
 func (f *fetcher) pruneDirty() {
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
 		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver || state.sent.throttles != 0 ||
 			!state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) ||
-			state.sent.highWatermark != math.MaxInt64 && f.stream == nil
+			f.transport.revisits(state)
 		return !state.dirty
 	})
 }
@@ -262,68 +246,34 @@ func (f *fetcher) sendNext() {
 	f.m.replicas.ReportTruncations()
 	f.logPartitionFailures()
 	f.saveStarts()
-	if f.inFlight && f.stream == nil || f.closed {
+	if f.transport.isBusy() || f.closed {
 		return
 	}
 	if f.timer != nil {
 		f.timer.Stop()
 		f.timer = nil
 	}
-	now := f.m.env.Monotonic()
-	firstBackoffEnd := time.Duration(-1)
+	r := round{now: f.m.env.Monotonic(), firstBackoffEnd: -1}
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool { return state.removed })
 	slices.SortFunc(f.dirty, func(a, b *partitionState) int { return a.compare(b.p) })
 	f.flush()
-	var ready, outOfRange []*partitionState
 	for _, state := range f.dirty {
-		if f.stream == nil { // a stream has credits instead
-			f.awaitThrottles(state, now)
-		}
+		f.transport.throttle(state, r.now)
 		switch {
-		case state.backoffUntil > now:
-			firstBackoffEnd = earlier(firstBackoffEnd, state.backoffUntil)
+		case state.backoffUntil > r.now:
+			r.firstBackoffEnd = earlier(r.firstBackoffEnd, state.backoffUntil)
 		case state.outOfRange:
-			outOfRange = append(outOfRange, state)
+			r.outOfRange = append(r.outOfRange, state)
 		default:
-			ready = append(ready, state)
+			r.ready = append(r.ready, state)
 		}
 	}
-	switch {
-	case f.stream != nil:
-		f.wakeAt(earlier(firstBackoffEnd, f.sendUpdate(ready)))
-		if len(outOfRange) > 0 && !f.inFlight {
-			f.resetOutOfRange(outOfRange)
-		}
-	case len(outOfRange) > 0:
-		f.resetOutOfRange(outOfRange)
-	case len(ready) > 0 || len(f.dirty) < len(f.partitions):
-		wait := f.m.cfg.MaxWait
-		// Make the leader respond by the time the first backoff ends, so that the partition can be
-		// fetched again without further delay.
-		if firstBackoffEnd >= 0 {
-			wait = min(wait, firstBackoffEnd-now+time.Millisecond)
-		}
-		f.fetch(ready, wait)
-	default:
-		f.wakeAt(firstBackoffEnd)
-	}
+	f.transport.send(r)
 }
 
 // wakeAt starts a round at the given time, unless that is -1.
 func (f *fetcher) wakeAt(at time.Duration) {
 	if at >= 0 {
 		f.timer = f.queue.After(max(at-f.m.env.Monotonic(), 0), "back-off", func() { f.timer = nil; f.sendNext() })
-	}
-}
-
-// awaitThrottles makes a partition back off until its throttles allow another Fetch.
-func (f *fetcher) awaitThrottles(state *partitionState, now time.Duration) {
-	for i := range protocol.StreamThrottles {
-		if !state.isThrottledBy(i) {
-			continue
-		}
-		if delay := f.throttle(i).Delay(); delay > 0 {
-			state.backoffUntil = max(state.backoffUntil, now+delay)
-		}
 	}
 }

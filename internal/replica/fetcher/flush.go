@@ -7,8 +7,7 @@ import (
 )
 
 // flush fsyncs the logs that need it before the next Fetch, because the leader treats a fetch
-// offset as an acknowledgement of everything below it. A stream waits only for a partition that
-// seeks. It confirms the others after an fsync in the background, and goes on receiving.
+// offset as an acknowledgement of everything below it.
 func (f *fetcher) flush() {
 	var unflushed []*partitionState
 	var logs []replica.Log
@@ -21,10 +20,12 @@ func (f *fetcher) flush() {
 			f.withhold(state, replica.ErrNotFollowing)
 		case !log.NeedsFlush():
 			state.flushed = state.position
-		case f.stream == nil || state.needsSeek():
-			unflushed, logs = append(unflushed, state), append(logs, log)
-		case !state.unflushed && state.position.Offset > state.flushingTo:
-			state.unflushed, f.unflushed = true, append(f.unflushed, state)
+		default:
+			isDeferred := f.transport.flushLater(state)
+			if !isDeferred {
+				unflushed = append(unflushed, state)
+				logs = append(logs, log)
+			}
 		}
 	}
 	f.flushInBackground()
@@ -61,8 +62,8 @@ func (f *fetcher) flushInBackground() {
 			partitions, logs = append(partitions, pending{state, state.position, state.seekedIn, nil}), append(logs, log)
 		}
 	}
-	st := f.stream
-	if st != nil {
+	startedOn := f.transport
+	if st, ok := startedOn.(*stream); ok {
 		st.reportBy = f.m.env.Monotonic() + maxReportDelay
 	}
 	f.unflushed, f.flushes = f.unflushed[:0], f.flushes+1
@@ -76,7 +77,7 @@ func (f *fetcher) flushInBackground() {
 					continue
 				case p.err != nil:
 					f.withhold(state, p.err)
-				case f.stream == st && state.seekedIn == p.seekedIn && state.flushed.Offset < p.position.Offset:
+				case f.transport == startedOn && state.seekedIn == p.seekedIn && state.flushed.Offset < p.position.Offset:
 					state.flushed = p.position // without a seek, the log has only grown since
 				}
 				f.markDirty(p.state)

@@ -2,9 +2,7 @@ package fetcher
 
 import (
 	"slices"
-	"time"
 
-	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/replica/throttle"
@@ -18,42 +16,6 @@ func (f *fetcher) endSession() {
 		state.inSession = false
 		f.markDirty(state)
 	}
-}
-
-// fetch sends a Fetch request that may wait on the leader for up to wait. ready holds the changed
-// partitions that can be fetched now. The changed partitions that are backing off or out of range
-// are removed from the session.
-func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
-	version := f.fetchVersion()
-	req := f.buildRequest(ready, version)
-	req.MaxBytes = f.maxBytes(ready)
-	if f.mayStream() {
-		req.SetCanStream()
-		if !f.hasResponse { // an idle partition must not delay the leader's offer
-			wait = 0
-		}
-	}
-	req.MaxWaitMs = int32(wait.Milliseconds())
-	f.inFlight, f.sentAt = true, f.m.env.Monotonic()
-	f.wait.onRequest(f.client, f.sentAt)
-	timeout := f.m.cfg.Timeout + f.m.cfg.MaxWait
-	f.client.SendLent(req, version, timeout, func(resp protocol.Response, buffer *env.Buffer, err error) {
-		if err == nil {
-			f.wait.onResponse()
-		}
-		f.queue.run(func() {
-			f.inFlight = false
-			if f.closed {
-				return
-			}
-			r, _ := resp.(*protocol.FetchResponse)
-			f.handleResponse(r, err)
-			if buffer != nil {
-				buffer.Release() // the response's records have been copied into the logs
-			}
-			f.sendNext()
-		})
-	})
 }
 
 func (f *fetcher) fetchVersion() int16 {
@@ -84,10 +46,7 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 			leaderEpoch: state.leaderEpoch, position: state.position,
 			highWatermark: state.p.KnownHighWatermark(f.m.env.Monotonic()), wantsToStartOver: state.p.WantsToStartOver(),
 		}
-		var seek protocol.StreamFlags
-		if f.stream != nil {
-			current, seek = f.streamEntry(state, current)
-		}
+		current, seek := f.transport.entry(state, current)
 		if state.inSession && state.sent == current && seek == 0 {
 			continue
 		}
@@ -113,24 +72,6 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	f.toForget = nil
 	f.pruneDirty()
 	return req
-}
-
-// maxBytes returns the limit on a response. With a throttled partition it is what the throttle allows
-// now, so that a copy arrives in small steps instead of in bursts of full responses. Until a step has
-// arrived there is no second such limit, which would only slow down the other partitions.
-func (f *fetcher) maxBytes(ready []*partitionState) int32 {
-	cfg := &f.m.cfg
-	if f.awaitsStep {
-		return int32(cfg.MaxBytes)
-	}
-	allowance := throttle.Unlimited
-	for i := range protocol.StreamThrottles {
-		if anyThrottledBy(ready, i) {
-			allowance = min(allowance, f.throttle(i).Allowance())
-		}
-	}
-	f.awaitsStep = allowance != throttle.Unlimited
-	return int32(min(int64(cfg.MaxBytes), max(allowance, throttle.StepBytes, int64(cfg.MinBytes))))
 }
 
 // throttle returns protocol.FollowerThrottle or protocol.BalancerThrottle.

@@ -2,82 +2,12 @@ package fetcher
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
-	"github.com/ottla-io/ottla/internal/rpc"
 )
-
-// handleResponse processes a Fetch response.
-func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
-	if err == nil {
-		err = kerr.FromCode(resp.ErrorCode)
-	}
-	if err != nil {
-		f.onRequestError(err)
-		return
-	}
-	f.logRecovery()
-	f.checkStreamFailures()
-	f.hasResponse = true
-	f.sessionID, f.sessionEpoch = resp.SessionId, replica.NextSessionEpoch(f.sessionEpoch)
-	if f.sessionID == 0 { // the leader did not open a session, or has closed it
-		f.endSession()
-	}
-	skipped := false
-	for i := range resp.Responses {
-		t := &resp.Responses[i]
-		for j := range t.Partitions {
-			data := &t.Partitions[j]
-			// Skip a partition that was removed, or changed its leader epoch, since the request was
-			// sent.
-			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
-			if state != nil && state.leaderEpoch == state.sent.leaderEpoch {
-				f.markDirty(state)
-				f.handlePartition(state, data, state.sent.position.Offset)
-			} else if state != nil {
-				skipped = true
-			}
-		}
-	}
-	// The session counts a skipped high watermark as sent, and an idle partition would never get it.
-	if skipped {
-		f.endSession()
-		f.sessionID = resp.SessionId // makes the leader free the old session
-	} else if f.sessionID != 0 && resp.CanStream() && f.mayStream() {
-		f.openStream()
-	}
-}
-
-// onRequestError ends the fetch session after a request has failed as a whole, and makes the
-// request's partitions back off. There is no backoff if the fetcher itself interrupted the request,
-// or if the error only concerns the session: a full fetch then follows at once.
-func (f *fetcher) onRequestError(err error) {
-	oldSessionID := f.sessionID
-	f.hasResponse = false
-	requested := slices.DeleteFunc(slices.Clone(f.partitions), func(state *partitionState) bool {
-		return !state.inSession || state.leaderEpoch != state.sent.leaderEpoch
-	})
-	f.endSession()
-	if errors.Is(err, rpc.ErrClosed) {
-		// The fetcher has interrupted the request. Name the old session in the next full fetch,
-		// which makes the leader free that session.
-		f.sessionID = oldSessionID
-		return
-	}
-	for _, target := range []error{kerr.FetchSessionIdNotFound, kerr.InvalidFetchSessionEpoch, kerr.FetchSessionTopicIdError} {
-		if errors.Is(err, target) {
-			return
-		}
-	}
-	f.logRequestFailure(err)
-	for _, state := range requested {
-		state.backoffUntil = f.m.env.Monotonic() + f.m.cfg.Backoff
-	}
-}
 
 // handlePartition processes the response for one partition, which the leader has read from offset on.
 func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchResponsePartitionData, offset int64) {
@@ -99,7 +29,7 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 	case err == nil:
 		err = state.p.AppendAsFollower(state.leaderEpoch, offset, data)
 		if len(data.Records) > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
-			f.awaitsStep = false
+			f.poller.awaitsStep = false
 		}
 		if state.p.FollowerThrottled() {
 			f.m.replicas.FollowerThrottle().Record(len(data.Records))

@@ -16,6 +16,7 @@ import (
 // as they are appended, and the follower sends updates, which get no response. Both are built and handled
 // as the requests and responses of Fetch are. docs/design/streaming.md gives the reasons.
 type stream struct {
+	f       *fetcher
 	conn    *rpc.Stream
 	version int16 // of Fetch, by the metadata.version
 	probes  env.Timer
@@ -24,6 +25,49 @@ type stream struct {
 	next, sent           protocol.StreamUpdate // the next update so far, and the last one
 	openedAt, lastPushAt time.Duration
 	reportBy             time.Duration // see maxReportDelay; 0 unless the last push has started an fsync
+	sendIsPosted         bool
+}
+
+func (st *stream) isBusy() bool { return false }
+func (st *stream) interrupt()   {}
+
+// throttle does nothing, because a stream has credits instead.
+func (st *stream) throttle(*partitionState, time.Duration) {}
+
+// revisits is false, because a stream has too many rounds. It makes that check at the partition's next push.
+func (st *stream) revisits(*partitionState) bool { return false }
+
+func (st *stream) send(r round) {
+	refillAt := st.sendUpdate(r.ready)
+	st.f.wakeAt(earlier(r.firstBackoffEnd, refillAt))
+	if len(r.outOfRange) > 0 && !st.f.inFlight {
+		st.f.resetOutOfRange(r.outOfRange)
+	}
+}
+
+// sendSoon waits for the events that are already posted, so that a leader change of many partitions takes few updates.
+func (st *stream) sendSoon() {
+	if st.sendIsPosted {
+		return
+	}
+	st.sendIsPosted = true
+	st.f.queue.Post("send update", func() {
+		st.sendIsPosted = false
+		st.f.sendNext()
+	})
+}
+
+// flushLater lets the stream go on receiving, and confirm the records after their fsync. A seek cannot
+// wait for that, because its offset confirms the records at once.
+func (st *stream) flushLater(state *partitionState) bool {
+	if state.needsSeek() {
+		return false
+	}
+	if !state.unflushed && state.position.Offset > state.flushingTo {
+		state.unflushed = true
+		st.f.unflushed = append(st.f.unflushed, state)
+	}
+	return true
 }
 
 // minProbeInterval keeps a replica.fetch.wait.max.ms of 0 from flooding the leader.
@@ -35,21 +79,21 @@ const noPosition = -1
 // openStream turns the session into a stream, unless the connection has closed since the leader's offer.
 func (f *fetcher) openStream() {
 	now := f.m.env.Monotonic()
-	st := &stream{version: f.fetchVersion(), openedAt: now, lastPushAt: now}
+	st := &stream{f: f, version: f.fetchVersion(), openedAt: now, lastPushAt: now}
 	st.conn = f.client.OpenStream(st.version, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		if err == nil {
 			f.wait.onResponse()
 		}
 		f.queue.run(func() {
-			if f.stream != st || f.closed {
+			if f.transport != st || f.closed {
 				return
 			}
 			if err == nil {
 				f.wait.onResponse() // again, because a probe may have had the queue, and the append may hang
-				err = f.handlePush(resp.(*protocol.FetchResponse))
+				err = st.handlePush(resp.(*protocol.FetchResponse))
 			}
 			if err != nil {
-				f.endStream(err)
+				st.end(err)
 			}
 			if buffer != nil {
 				buffer.Release()
@@ -60,33 +104,35 @@ func (f *fetcher) openStream() {
 	if st.conn == nil {
 		return
 	}
-	f.stream, st.next.Probe = st, true
+	f.transport = st
+	st.next.Probe = true
 	for _, state := range f.partitions {
 		state.continuesAt = noPosition
 		f.markDirty(state)
 	}
-	f.scheduleProbe()
+	st.scheduleProbe()
 }
 
-// endStream closes the stream's connection. A full Fetch follows without a backoff, because it may well work.
-func (f *fetcher) endStream(err error) {
-	st := f.stream
-	f.stream = nil
+// end closes the stream's connection. A full Fetch follows without a backoff, because it may well work.
+func (st *stream) end(err error) {
+	f := st.f
+	f.transport = &f.poller
 	st.probes.Stop()
 	st.conn.Close(fmt.Errorf("%w: the stream on it has ended", rpc.ErrDisconnected))
 	f.wait.onRequest(f.client, f.m.env.Monotonic())
 	f.countStreamEnd(st, err)
 	sessionID := f.sessionID
 	f.endSession()
-	f.sessionID, f.hasResponse = sessionID, false // the id makes the leader free the old session
+	f.poller.hasResponse = false
+	f.sessionID = sessionID // the id makes the leader free the old session
 }
 
 // scheduleProbe asks the leader for a push after each replica.fetch.wait.max.ms, which is as often as a
 // Fetch gets a response. It also ends a stream whose leader is silent for as long as a Fetch would wait.
-func (f *fetcher) scheduleProbe() {
-	st := f.stream
+func (st *stream) scheduleProbe() {
+	f := st.f
 	st.probes = f.queue.After(max(f.m.cfg.MaxWait, minProbeInterval), "probe", func() {
-		if f.stream != st || f.closed {
+		if f.transport != st || f.closed {
 			return
 		}
 		now, since := f.m.env.Monotonic(), f.wait.silentSince()
@@ -96,15 +142,15 @@ func (f *fetcher) scheduleProbe() {
 		}
 		switch {
 		case since != 0 && now-since >= timeout:
-			f.endStream(fmt.Errorf("%w from %s", rpc.ErrTimeout, f.client.Addr()))
+			st.end(fmt.Errorf("%w from %s", rpc.ErrTimeout, f.client.Addr()))
 		case st.version != f.fetchVersion():
-			f.endStream(rpc.ErrClosed)
+			st.end(rpc.ErrClosed)
 		default:
 			if now-st.openedAt >= stableAfter {
 				f.onStreamStable()
 			}
 			st.next.Probe = true
-			f.scheduleProbe()
+			st.scheduleProbe()
 		}
 		f.sendNext()
 	})
@@ -113,7 +159,8 @@ func (f *fetcher) scheduleProbe() {
 var errInvalidPush = errors.New("the leader has sent an invalid push")
 
 // handlePush processes a push. An error ends the stream.
-func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
+func (st *stream) handlePush(resp *protocol.FetchResponse) error {
+	f := st.f
 	if resp.ErrorCode != 0 {
 		return kerr.FromCode(resp.ErrorCode)
 	}
@@ -121,7 +168,7 @@ func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
 	if !ok || resp.SessionId != f.sessionID {
 		return errInvalidPush
 	}
-	st, n := f.stream, 0
+	n := 0
 	st.next.Received++
 	st.reportBy = 0
 	for i := range resp.Responses {
@@ -158,11 +205,11 @@ func (state *partitionState) needsSeek() bool {
 	return !state.inSession || state.continuesAt != state.position.Offset || state.sent.leaderEpoch != state.leaderEpoch
 }
 
-// streamEntry turns what a Fetch would send for a partition into its entry in an update.
-func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionEntry, seek protocol.StreamFlags) {
+// entry turns what a Fetch would send for a partition into its entry in an update.
+func (st *stream) entry(state *partitionState, e sessionEntry) (_ sessionEntry, seek protocol.StreamFlags) {
 	if state.needsSeek() {
 		seek = protocol.Seek
-		state.continuesAt, state.seekedIn, state.flushed = state.position.Offset, f.stream.updates+1, state.position
+		state.continuesAt, state.seekedIn, state.flushed = state.position.Offset, st.updates+1, state.position
 		state.flushingTo = 0
 	} else {
 		e.wantsToStartOver = state.sent.wantsToStartOver // only a seek changes it
@@ -178,9 +225,9 @@ func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionE
 
 // sendUpdate tells the leader what has changed, if anything has. It reports even an empty push, with which the
 // leader times the round trip. It returns the time at which to call it again, or -1.
-func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
-	st := f.stream
-	refillAt, refilled := f.setCredits(ready)
+func (st *stream) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
+	f := st.f
+	refillAt, refilled := st.setCredits(ready)
 	req := f.buildRequest(ready, st.version)
 	switch {
 	case len(req.Topics) > 0 || len(req.ForgottenTopicsData) > 0 || st.next.Probe || refilled:
@@ -203,8 +250,8 @@ func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
 
 // setCredits puts the allowances of the throttles that are in use into the next update. refilled says that
 // the leader may be waiting for one of them.
-func (f *fetcher) setCredits(ready []*partitionState) (refillAt time.Duration, refilled bool) {
-	st := f.stream
+func (st *stream) setCredits(ready []*partitionState) (refillAt time.Duration, refilled bool) {
+	f := st.f
 	refillAt, st.next.Credits = -1, [protocol.StreamThrottles]int64{}
 	for i := range st.next.Credits {
 		if !anyThrottledBy(ready, i) {

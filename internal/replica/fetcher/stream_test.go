@@ -31,11 +31,12 @@ func TestAPushFromBeforeASeekIsDropped(t *testing.T) {
 		w, p := ledBy(t, &testLeader{})
 		f := w.fetchers.assigned[p]
 		w.node.Do("push", func() {
-			f.stream = &stream{updates: 2}
-			defer func() { f.stream = nil }()
+			st := &stream{f: f, updates: 2}
+			f.transport = st
+			defer func() { f.transport = &f.poller }()
 			state := f.partitions[0]
 			state.inSession, state.continuesAt = true, noPosition
-			if _, flags := f.streamEntry(state, state.sent); flags != protocol.Seek {
+			if _, flags := st.entry(state, state.sent); flags != protocol.Seek {
 				t.Errorf("the third update has the flags %v, want a seek", flags)
 			}
 			push := protocol.NewFetchResponse()
@@ -44,7 +45,7 @@ func TestAPushFromBeforeASeekIsDropped(t *testing.T) {
 				{TopicId: p.ID, Partitions: []protocol.FetchResponsePartitionData{*partitionData(5, 0, leaderBatch(5, 0, 1))}},
 			}
 			push.SetStreamPush(protocol.StreamPush{}.Reset(updatesApplied).Add(5, 6))
-			if err := f.handlePush(push); err != nil {
+			if err := st.handlePush(push); err != nil {
 				t.Error(err)
 			}
 		})
