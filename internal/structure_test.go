@@ -96,6 +96,7 @@ tiered/reader, tiered/metalog < tiered;
 env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
+kerr, uuid < replica/isr, replica/divergence < replica;
 image, storage < replica/eventlog < replica;
 budget < replica/sessioncache < replica;
 storage < replica/logcopy;

@@ -123,7 +123,7 @@ func (a *Append) finish() {
 		}
 		if !e.complete {
 			a.incompleteEntries++
-			e.Partition.awaitedTo.Store(e.Partition.appendedTo.Load()) // a handover makes AcksLeader wait too
+			e.Partition.onWait()
 		}
 	}
 	if a.incompleteEntries == 0 {
@@ -136,14 +136,10 @@ func (a *Append) finish() {
 // check reports whether an entry whose records were appended is complete, and with which error.
 func (a *Append) check(e *AppendEntry) (complete bool, err error) {
 	end := e.Info.LastOffset + 1
-	switch a.Acks {
-	case AcksAll:
+	if a.Acks == AcksAll {
 		return e.Partition.checkCommitted(end)
-	case AcksLeader:
-		return e.Partition.checkAcknowledged(e.leaderEpoch, end)
 	}
-	e.Partition.gate.Pass(e.leaderEpoch, end) // a handover waits for these records too
-	return true, nil
+	return e.Partition.checkUnreplicated(a.Acks, e.leaderEpoch, end)
 }
 
 // wait puts the append into the purgatory, where it watches the partitions of its incomplete
@@ -188,30 +184,27 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	switch {
-	case p.deleted:
+	case p.log.isStopped():
 		e.Err = p.m.notHostedError(p.Topic, p.Index)
 		return
-	case p.log == nil:
+	case !p.log.isOnline():
 		e.Err = kerr.KafkaStorageError
 		return
-	case !p.isLeader:
+	case !p.isLeader():
 		e.Err = kerr.NotLeaderOrFollower
 		return
-	case p.skipsAppend(a, e):
+	case !p.admitAppend(a, e):
 		return
-	case a.Acks == AcksAll && len(p.state.ISR) < p.effectiveMinISR():
+	case a.Acks == AcksAll && p.isUnderMinISR():
 		p.reject(e, kerr.NotEnoughReplicas)
 		return
-	case a.Acks != AcksNone && a.Options.Origin == producer.FromClient && !p.log.AdmitsAppend():
+	case a.Acks != AcksNone && a.Options.Origin == producer.FromClient && !p.log.current.AdmitsAppend():
 		p.reject(e, errDiskHung)
 		return
 	}
-	if a.Acks == AcksAll && p.hasSlowFollower() {
-		a.hasSlowFollower = true
-	}
 	options := a.Options
 	options.Verification, options.DeferFlush = e.Verification, true
-	info, err := p.log.AppendAsLeader(e.Records, p.state.LeaderEpoch, options)
+	info, err := p.log.current.AppendAsLeader(e.Records, p.state.LeaderEpoch, options)
 	if err != nil {
 		p.reject(e, diskError(err))
 		return
@@ -220,12 +213,12 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.m.Traffic.BytesIn.Add(int64(len(e.Records)))
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
-	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
-	p.noteAppend(a.Acks == AcksAll)
+	e.Info, e.LogStart, e.leaderEpoch = info, p.log.current.StartOffset(), p.state.LeaderEpoch
+	p.onAppend(a.Acks == AcksAll)
 	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits
 	// for the fsync as well, because the original batch may not have been fsynced yet.
-	if p.log.NeedsFlush() {
-		a.pendingFlushes, a.pendingEntries = append(a.pendingFlushes, p.log), append(a.pendingEntries, e)
+	if p.log.current.NeedsFlush() {
+		a.pendingFlushes, a.pendingEntries = append(a.pendingFlushes, p.log.current), append(a.pendingEntries, e)
 		return
 	}
 	p.advanceHighWatermark()
@@ -248,7 +241,7 @@ func (p *Partition) reject(e *AppendEntry, err error) {
 			return
 		}
 	}
-	e.LogStart = p.log.StartOffset()
+	e.LogStart = p.log.current.StartOffset()
 	p.m.Traffic.FailedProduceRequests.Add(1)
 	p.traffic.FailedProduceRequests.Add(1)
 }

@@ -55,22 +55,16 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 	m.throttles.configure(img, &m.cfg)
 	for _, name := range topics {
-		m.mu.RLock()
-		t := m.byName[name]
-		var partitions []*Partition
-		if t != nil {
-			partitions = t.partitions
-		}
-		m.mu.RUnlock()
+		t := m.topic(name)
 		if t == nil {
 			continue
 		}
 		settings := m.cfg.Settings(img, name)
 		m.logs.Configure(name, settings)
 		if storage.TierUnavailable(settings) {
-			m.offlineTiered(partitions)
+			m.offlineTiered(t.partitions)
 		}
-		for _, p := range partitions {
+		for _, p := range t.partitions {
 			if p != nil {
 				p.configure(settings)
 				p.wake()
@@ -85,7 +79,7 @@ func (p *Partition) configure(settings config.Topic) {
 	p.loadSettings(settings)
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.isLeader {
+	if p.isLeader() {
 		p.advanceHighWatermark()
 	}
 }
@@ -122,17 +116,15 @@ func (m *Manager) openNewLogs(
 	img *image.Image, changes []image.LocalPartition, summary *eventlog.Summary,
 ) map[TopicPartition]Log {
 	var requests []logdir.OpenRequest
-	m.mu.RLock()
 	for _, c := range changes {
 		// An existing Partition is skipped even if it has no log: an offline replica stays offline.
-		if m.byName[c.Topic.Name].partition(c.ID) == nil {
+		if m.topic(c.Topic.Name).partition(c.ID) == nil {
 			requests = append(requests, logdir.OpenRequest{
 				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID},
 				TopicID:        c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
 			})
 		}
 	}
-	m.mu.RUnlock()
 	if len(requests) == 0 || m.closed.Load() {
 		return nil
 	}
@@ -164,9 +156,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		Leader: c.Partition.Leader, LeaderEpoch: c.Partition.LeaderEpoch, PartitionEpoch: c.Partition.PartitionEpoch,
 		Directory: c.Partition.Directory(m.cfg.NodeID),
 	}
-	m.mu.RLock()
-	p := m.byName[c.Topic.Name].partition(c.ID)
-	m.mu.RUnlock()
+	p := m.topic(c.Topic.Name).partition(c.ID)
 	var log Log
 	if p == nil {
 		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name, c.ID)}
@@ -174,7 +164,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		p.loadSettings(m.cfg.Settings(img, p.Topic))
 		log = logs[p.Name()]
 	}
-	p.noteBalancerCopy(img, s)
+	p.beforeState(img, s)
 	newEpoch := p.applyState(s, log)
 	m.register(p)
 	p.logState(s, newEpoch)
@@ -197,7 +187,7 @@ func (m *Manager) startReplica(img *image.Image, p *Partition, s State, hasNewLo
 	}
 	m.reportDirectoryIfChanged(img, p, s.Directory)
 	m.reportIfLost(img, p, s.Directory)
-	p.checkRecopy(s)
+	p.afterState(s)
 	m.updateFetcher(p, s)
 	p.wake()
 }
@@ -206,7 +196,7 @@ func (m *Manager) startReplica(img *image.Image, p *Partition, s State, hasNewLo
 // differs from the directory assigned in the metadata (KIP-858). It reports nothing if the replica
 // is being moved and the controller has already been told the destination.
 func (m *Manager) reportDirectoryIfChanged(img *image.Image, p *Partition, assigned uuid.UUID) {
-	if m.cfg.Assign == nil || p.futureDirReported.Load() || p.Log() == nil ||
+	if m.cfg.Assign == nil || p.log.futureDirReported.Load() || p.Log() == nil ||
 		!img.Features.MetadataVersion().DirectoryAssignment() {
 		return
 	}
@@ -216,11 +206,9 @@ func (m *Manager) reportDirectoryIfChanged(img *image.Image, p *Partition, assig
 	}
 }
 
-// register makes a partition visible to lookups.
+// register makes a partition visible to lookups. The caller holds applyMu.
 func (m *Manager) register(p *Partition) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	t := m.byName[p.Topic]
+	t := m.topic(p.Topic)
 	if t.partition(p.Index) == p {
 		return
 	}
@@ -235,31 +223,28 @@ func (m *Manager) register(p *Partition) {
 		updated.partitions = slices.Clone(updated.partitions)
 	}
 	updated.partitions[p.Index] = p
-	m.lookupMu.Lock()
-	defer m.lookupMu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.byName[p.Topic], m.byID[p.ID] = updated, updated
 }
 
 // remove deletes a local replica and its log, and reports whether this broker had that replica, and
 // whether it had acknowledged records that it did not know to be committed.
 func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
-	m.mu.Lock()
-	t := m.byName[c.Topic.Name]
+	t := m.topic(c.Topic.Name)
 	p := t.partition(c.ID)
 	if p == nil || p.ID != c.Topic.ID {
-		m.mu.Unlock()
 		return false, false
 	}
 	updated := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
 	updated.partitions[c.ID] = nil
-	m.lookupMu.Lock()
+	m.mu.Lock()
 	if slices.ContainsFunc(updated.partitions, func(p *Partition) bool { return p != nil }) {
 		m.byName[t.name], m.byID[t.id] = updated, updated
 	} else {
 		delete(m.byName, t.name)
 		delete(m.byID, t.id)
 	}
-	m.lookupMu.Unlock()
 	m.mu.Unlock()
 	m.peers.Fetchers.Unfollow(p)
 	highWatermark := p.HighWatermark()
@@ -268,9 +253,9 @@ func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
 		m.env.Logger().Error("Cannot delete a replica's log",
 			"topic", p.Topic, "partition", p.Index, "error", err)
 	}
-	p.endRecopy("the topic was deleted or the replica was reassigned")
+	unconfirmed = p.afterDeletion(highWatermark)
 	p.logDeleted()
-	return true, p.gate.IsUnconfirmed(highWatermark)
+	return true, unconfirmed
 }
 
 // deleteLogs deletes a replica's logs. A log that has the replica's name but another topic id stays.

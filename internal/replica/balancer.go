@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -18,20 +19,33 @@ type Balancer interface {
 	Reassigns(img *image.Image, topicID uuid.UUID, partition int32) bool
 }
 
+// balancing is the balancer's state for one replica.
+type balancing struct {
+	copying      atomic.Pointer[throttle.Backlog] // set while the balancer adds this replica
+	isRelocating atomic.Bool                      // set while it moves the replica to another log directory
+}
+
 // BalancerThrottle returns the limit on the balancer's copies to this broker.
 func (m *Manager) BalancerThrottle() *throttle.Throttle { return m.throttles.balancer }
 
 // BalancerThrottled reports whether the BalancerThrottle applies to this follower.
-func (p *Partition) BalancerThrottled() bool { return p.balancerCopy.Load() != nil }
+func (p *Partition) BalancerThrottled() bool { return p.ext.balancing.copying.Load() != nil }
 
 // noteBalancerCopy finds out whether the balancer is adding this replica in a new state.
 func (p *Partition) noteBalancerCopy(img *image.Image, s State) {
 	cfg := &p.m.cfg
 	if slices.Contains(s.Adding, cfg.NodeID) && !slices.Contains(s.ISR, cfg.NodeID) &&
 		cfg.Balancer != nil && cfg.Balancer.Reassigns(img, p.ID, p.Index) {
-		p.balancerCopy.CompareAndSwap(nil, new(throttle.Backlog))
+		p.ext.balancing.copying.CompareAndSwap(nil, new(throttle.Backlog))
 	} else {
-		p.balancerCopy.Store(nil)
+		p.ext.balancing.copying.Store(nil)
+	}
+}
+
+// chargeBalancerCopy counts fetched records against the BalancerThrottle, if that applies.
+func (p *Partition) chargeBalancerCopy(bytes int, from, to, lag int64) {
+	if copying := p.ext.balancing.copying.Load(); copying != nil {
+		p.m.throttles.balancer.Record(copying.Charge(bytes, from, to, lag))
 	}
 }
 
@@ -40,7 +54,7 @@ func (p *Partition) noteBalancerCopy(img *image.Image, s State) {
 func (p *Partition) StartRelocation(dir uuid.UUID) error {
 	for _, d := range p.m.logs.Usage() {
 		if d.ID == dir {
-			p.balancerRelocation.Store(true)
+			p.ext.balancing.isRelocating.Store(true)
 			return p.m.MoveTo(p.Name(), d.Path)
 		}
 	}
@@ -50,7 +64,7 @@ func (p *Partition) StartRelocation(dir uuid.UUID) error {
 // EndRelocation undoes StartRelocation's choice of throttle. With cancel, it also drops the future
 // log, unless an operator has redirected the move.
 func (p *Partition) EndRelocation(dir uuid.UUID, cancel bool) error {
-	defer p.balancerRelocation.Store(false)
+	defer p.ext.balancing.isRelocating.Store(false)
 	if !cancel || p.m.logs.FutureDirectory(p.Name()) != dir {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // The leader vouches only for a copy that it has watched from the beginning. After a restart or a leader
 // change, the copy itself knows whether it needs the removed records; see continueCopy.
 
-// The values of Partition.behindSinceMs that are not times.
+// The values of healing.behindSinceMs that are not times.
 const (
 	notBehind        = 0
 	copyingFromEmpty = -1
@@ -41,15 +41,15 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 	end := log.EndOffset()
 	isEmpty := end == log.StartOffset()
 	if isEmpty {
-		p.behindSinceMs.Store(copyingFromEmpty)
-	} else if p.behindSinceMs.Load() == notBehind {
-		p.behindSinceMs.Store(log.LastAppendMs())
+		p.ext.healing.behindSinceMs.Store(copyingFromEmpty)
+	} else if p.ext.healing.behindSinceMs.Load() == notBehind {
+		p.ext.healing.behindSinceMs.Store(log.LastAppendMs())
 	}
 	notice, hasNotice := d.CompactionNotice()
 	if !hasNotice {
 		notice = p.guessNotice(log, d)
 	}
-	if r := p.recopy.Load(); r != nil && notice.Damaged {
+	if r := p.ext.healing.recopy.Load(); r != nil && notice.Damaged {
 		r.sourceWasDamaged.Store(true)
 	}
 	// A copy inherits the leader's history with its first records, so a log without it is no such copy.
@@ -134,7 +134,7 @@ func (p *Partition) guessNotice(log Log, d *protocol.FetchResponsePartitionData)
 	if gapsTo == 0 {
 		return n
 	}
-	since := p.behindSinceMs.Load()
+	since := p.ext.healing.behindSinceMs.Load()
 	n.StartOver = since != copyingFromEmpty && p.m.env.Now().UnixMilli()-since >= cfg.DeleteRetentionMs
 	if gapsTo > log.CompactionHistory().RemovedTo {
 		n.RemovedTo = max(d.HighWatermark, gapsTo)

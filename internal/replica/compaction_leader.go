@@ -16,7 +16,7 @@ import (
 // trackAbsences tells the log which replicas are outside the ISR, so that its cleaner keeps what they
 // have not fetched. A follower does this too, because it may be the next leader. The caller holds mu.
 func (p *Partition) trackAbsences() {
-	if !p.m.cfg.CoordinateCompaction || p.log == nil {
+	if !p.m.cfg.CoordinateCompaction || !p.log.isOnline() {
 		return
 	}
 	var absent []int32
@@ -26,7 +26,7 @@ func (p *Partition) trackAbsences() {
 			absent, onHeld = append(absent, id), p.onTombstonesHeld
 		}
 	}
-	p.log.Absences().SetAbsent(absent, p.m.env.Monotonic(), p.m.cfg.CompactionHold, onHeld)
+	p.log.current.Absences().SetAbsent(absent, p.m.env.Monotonic(), p.m.cfg.CompactionHold, onHeld)
 }
 
 // subject returns the partition as the subject of a condition.
@@ -37,7 +37,7 @@ func (p *Partition) subject() condition.Subject {
 // onTombstonesHeld is called by the cleaner when it has kept records for an absent replica. It takes
 // no lock of the partition, because the cleaner holds one of the log.
 func (p *Partition) onTombstonesHeld() {
-	if !p.tombstonesHeld.Swap(true) {
+	if !p.ext.healing.tombstonesHeld.Swap(true) {
 		p.m.cfg.Conditions.Raise(condition.TombstonesHeld, p.subject(), "a replica outside the ISR has not fetched them")
 		p.m.env.Logger().Info("Keeping tombstones and transaction markers for a replica that is behind", "partition", p.Name())
 		p.awaitEndOfHold()
@@ -53,14 +53,14 @@ func (p *Partition) awaitEndOfHold() {
 
 func (p *Partition) checkHold() {
 	p.mu.RLock()
-	holds := !p.deleted && p.log != nil && p.log.Absences().HoldFrom(p.m.env.Monotonic()) != absence.NoHold
+	holds := p.log.isOnline() && p.log.current.Absences().HoldFrom(p.m.env.Monotonic()) != absence.NoHold
 	p.mu.RUnlock()
 	if holds {
 		p.awaitEndOfHold()
 		return
 	}
 	p.m.cfg.Conditions.Clear(condition.TombstonesHeld, p.subject())
-	p.tombstonesHeld.Store(false)
+	p.ext.healing.tombstonesHeld.Store(false)
 	if !p.m.closed.Load() {
 		p.m.env.Logger().Info("No longer keeping tombstones and transaction markers for another replica", "partition", p.Name())
 	}
@@ -90,10 +90,10 @@ func (p *Partition) needsCompactionNotice(log Log, f *Fetch, part *FetchPart) bo
 // noteFetchOfCompactedRange tells the log's tracker of a fetch for which needsCompactionNotice is true.
 // The caller holds mu for reading.
 func (p *Partition) noteFetchOfCompactedRange(log Log, f *Fetch, part *FetchPart) {
-	p.followersMu.Lock()
-	known := p.follower(f.ReplicaID)
-	restarted := known != nil && known.brokerEpoch != f.ReplicaEpoch
-	p.followersMu.Unlock()
+	p.isrMu.Lock()
+	known := p.leader.Follower(f.ReplicaID)
+	restarted := known != nil && known.BrokerEpoch != f.ReplicaEpoch
+	p.isrMu.Unlock()
 	if restarted { // it may have gone back to its old log, or a power cut may have left gaps in its copy
 		log.Absences().ForgetCopy(f.ReplicaID)
 	}

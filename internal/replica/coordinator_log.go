@@ -93,9 +93,9 @@ func (l *CoordinatorLog) Writable(leaderEpoch int32) error {
 
 func (l *CoordinatorLog) writableLocked(leaderEpoch int32) error {
 	switch p := l.p; {
-	case p.deleted || !p.isLeader || p.log == nil || p.state.LeaderEpoch != leaderEpoch:
+	case !p.isLeader() || p.state.LeaderEpoch != leaderEpoch:
 		return kerr.NotLeaderOrFollower
-	case len(p.state.ISR) < p.effectiveMinISR():
+	case p.isUnderMinISR():
 		return kerr.NotEnoughReplicas
 	}
 	return nil
@@ -111,11 +111,11 @@ func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o App
 		if err := l.writableLocked(leaderEpoch); err != nil {
 			return -1, err
 		}
-		info, err := p.log.AppendAsLeader(batch, leaderEpoch, o)
+		info, err := p.log.current.AppendAsLeader(batch, leaderEpoch, o)
 		if err != nil {
 			return -1, diskError(err)
 		}
-		p.noteAppend(true /* isAwaited */)
+		p.onAppend(true /* isAwaited */)
 		p.advanceHighWatermark()
 		return info.LastOffset, nil
 	}()

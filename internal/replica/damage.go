@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -11,25 +10,33 @@ import (
 // This file holds the partition's share in finding and repairing damaged records. Package repair does
 // the rest.
 
-// AnyReplicaReader is the replica id of a Fetch that reads committed records from any replica, without
-// being a follower. Kafka calls it the debugging consumer.
-const AnyReplicaReader int32 = -2
+// resends has, for each follower, the last fetch offset below the high watermark for which it got records.
+type resends map[int32]resend
+
+type resend struct{ offset, times int64 }
+
+// count returns how often in a row a follower has now been sent the records at offset.
+func (rs *resends) count(id int32, offset int64) int64 {
+	if *rs == nil {
+		*rs = resends{}
+	}
+	r := (*rs)[id]
+	if r.offset != offset {
+		r = resend{offset: offset}
+	}
+	r.times++
+	(*rs)[id] = r
+	return r.times
+}
 
 // checkResend runs when committed records are sent to a follower. A follower that asks for the same
 // records again may have rejected them for a wrong CRC, so the leader then checks them once. The caller
 // holds mu for reading.
 func (p *Partition) checkResend(log Log, id int32, offset int64, region Slice) {
-	p.followersMu.Lock()
-	isFirstResend := false
-	if f := p.follower(id); f != nil {
-		if f.sentOffset != offset {
-			f.sentOffset, f.timesSent = offset, 0
-		}
-		f.timesSent++
-		isFirstResend = f.timesSent == 2
-	}
-	p.followersMu.Unlock()
-	if !isFirstResend {
+	p.isrMu.Lock()
+	times := p.leader.ext.resends.count(id, offset)
+	p.isrMu.Unlock()
+	if times != 2 {
 		return
 	}
 	if b, err := region.Bytes(); err == nil {
@@ -37,14 +44,6 @@ func (p *Partition) checkResend(log Log, id int32, offset int64, region Slice) {
 			log.ReportBadRead(offset)
 		}
 	}
-}
-
-// follower returns the leader's view of a follower, or nil. The caller holds followersMu.
-func (p *Partition) follower(id int32) *follower {
-	if i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id }); i >= 0 {
-		return &p.followers[i]
-	}
-	return nil
 }
 
 // StartOverRequest says why a follower must copy its log again.
@@ -62,7 +61,8 @@ const noDamage = -1
 // RequestStartOver makes this follower ask its leader for permission to set its log aside and copy it
 // again. The leader gives that once it has removed the follower from the ISR. nil withdraws the request.
 func (p *Partition) RequestStartOver(request *StartOverRequest) {
-	if p.startOverRequest.Store(request); request == nil {
+	p.ext.healing.startOverRequest.Store(request)
+	if request == nil {
 		return
 	}
 	p.m.applyMu.Lock()
@@ -73,16 +73,16 @@ func (p *Partition) RequestStartOver(request *StartOverRequest) {
 }
 
 // WantsToStartOver reports whether RequestStartOver is in effect.
-func (p *Partition) WantsToStartOver() bool { return p.startOverRequest.Load() != nil }
+func (p *Partition) WantsToStartOver() bool { return p.ext.healing.startOverRequest.Load() != nil }
 
 // grantedStartOver returns the argument of RequestStartOver if the response grants that request.
 func (p *Partition) grantedStartOver(leaderEpoch int32, d *protocol.FetchResponsePartitionData) *StartOverRequest {
-	request := p.startOverRequest.Load()
+	request := p.ext.healing.startOverRequest.Load()
 	if request == nil {
 		return nil
 	}
 	if request.LeaderEpoch != leaderEpoch {
-		p.startOverRequest.CompareAndSwap(request, nil)
+		p.ext.healing.startOverRequest.CompareAndSwap(request, nil)
 		return nil
 	}
 	if notice, ok := d.CompactionNotice(); ok && notice.StartOver {
@@ -98,19 +98,18 @@ const rejoinDelay = 5 * time.Second
 // releaseFollower handles a fetch that asks to start over, and reports whether the follower may. If the
 // ISR can spare the follower, it first proposes to remove it. The caller holds mu for reading.
 func (p *Partition) releaseFollower(id int32) bool {
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	f := p.follower(id)
-	others := slices.DeleteFunc(slices.Clone(p.state.ISR), func(member int32) bool { return member == id })
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	in := p.isrInput()
 	switch {
-	case f == nil || p.pendingISR != nil || len(others) < p.effectiveMinISR():
+	case p.leader.Pending() != nil || !p.leader.CanSpare(id, in):
 		return false
-	case f.inISR:
+	case p.leader.InISR(id):
 		p.m.env.Logger().Info("Removing a damaged follower from the ISR so that it can copy the log again",
 			"partition", p.Name(), "follower", id)
-		p.propose(&pendingChange{isr: others, joining: NoLeader})
+		p.shrink(id)
 		return false
 	}
-	f.mayJoinAt = p.m.env.Monotonic() + rejoinDelay
+	p.leader.HoldOut(id, in.Now+rejoinDelay)
 	return true
 }

@@ -106,7 +106,7 @@ func (op *delayedDelete) TryComplete(i int) bool {
 	p := d.Partition
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.deleted || !p.isLeader {
+	if !p.isLeader() {
 		d.Err, d.LowWatermark = kerr.NotLeaderOrFollower, -1
 	} else {
 		d.LowWatermark = p.lowWatermark()
@@ -126,4 +126,16 @@ func (op *delayedDelete) OnComplete(timedOut bool) {
 		}
 	}
 	op.done(op.deletions)
+}
+
+// lowWatermark returns the offset below which every replica that counts has deleted its records. The caller
+// holds mu, and this broker leads.
+func (p *Partition) lowWatermark() int64 {
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	in := p.isrInput()
+	if future := p.log.future; future != nil {
+		in.LogStart = min(in.LogStart, future.StartOffset())
+	}
+	return p.leader.LowWatermark(in)
 }

@@ -6,16 +6,19 @@
 // Follow one record that is written with acks=all:
 //
 //  1. Roles. Manager.Apply (apply.go) makes each replica leader or follower, as the metadata says.
-//     Partition.enterState (partition.go) starts the leader epoch.
+//     Partition.enterState (roles.go) starts the leader epoch.
 //  2. Append. Manager.Append (append.go) writes the record to the leader's log. The request then
 //     waits in the purgatory until the high watermark has passed it.
 //  3. Fetch. Manager.Fetch (fetch.go) runs a follower's request, and Partition.serveFollower
 //     (fetch_partition.go) returns the record. The follower appends it, or first truncates what the
-//     leader lacks (follower.go, called by package fetcher). Its next fetch offset confirms the record.
-//  4. ISR. Partition.updateFollower notes that offset, and when the follower was last caught up. From
-//     these, isr.go and isr_check.go propose to the controller that followers join or leave the ISR.
+//     leader lacks (follower.go and package divergence, called by package fetcher).
+//  4. ISR. The follower's next fetch offset confirms the record. Partition.updateFollower (isr.go) gives
+//     it to package isr, which decides who should join or leave the ISR. isr_check.go asks it periodically.
 //  5. High watermark. Partition.advanceHighWatermark (high_watermark.go) commits what the whole ISR
 //     has confirmed. wake.go then completes the append, and the fetches of consumers.
+//
+// partition.go has the state, and log_owner.go says when a replica has a log. Package isr explains why the
+// steps lose no committed record. The traces in testdata show them message by message.
 //
 // # The rest of Kafka's behaviour
 //
@@ -26,13 +29,14 @@
 //
 // # Ottla's additions
 //
-// The five steps hold without them. Each has a page in docs/design.
+// The five steps hold without them, and call them only at the points in extensions.go, such as onAppend
+// and admitJoin. A first reading can skip those calls. Each addition has a page in docs/design.
 //
 //   - Streaming sends records before the follower asks: stream*.go and package flow.
 //   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
-//   - Self-healing handles missed deletions, damage and full disks: compaction_*.go, recopy.go,
-//     damage.go, full_follower.go, refusal.go and package repair.
+//   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,
+//     recopy.go, damage.go, full_follower.go and package repair.
 //   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
 //   - Balancing throttles its own copies: balancer.go.
 //

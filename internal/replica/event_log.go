@@ -33,3 +33,9 @@ func (p *Partition) logLostRecords(newEnd, highWatermark int64) {
 		"topic", p.Topic, "partition", p.Index, "offset", newEnd, "highWatermark", highWatermark,
 		"leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch)
 }
+
+// logEpochFailure logs a disk error at the start of this broker's leader epoch. The caller holds p.mu.
+func (p *Partition) logEpochFailure(err error) {
+	p.m.env.Logger().Error("Cannot record a new leader epoch; check the disk",
+		"topic", p.Topic, "partition", p.Index, "leaderEpoch", p.state.LeaderEpoch, "error", err)
+}

@@ -4,11 +4,15 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // This file has the rules by which one partition serves a fetch. fetch.go has the request as a whole.
+
+// AnyReplicaReader is the replica id of a Fetch that reads committed records from any replica, without
+// being a follower. Kafka calls it the debugging consumer.
+const AnyReplicaReader int32 = -2
 
 // fetch reads the partition for one part of a fetch.
 func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
@@ -45,7 +49,7 @@ func (p *Partition) serveFollower(log Log, f *Fetch, part *FetchPart, maxBytes i
 	// A follower counts as caught up if it fetches at the leader's log end offset. Take that offset
 	// before the read, so that records appended during the read do not count against the follower.
 	r.logEnd, r.outsideISR = log.EndOffset(), !slices.Contains(p.state.ISR, f.ReplicaID)
-	if err := p.readWithVerdict(log, f, part, maxBytes, minOne, r); err != nil {
+	if err := p.readForReplica(log, f, part, maxBytes, minOne, r); err != nil {
 		return err
 	}
 	if !firstRead || r.DivergingEpoch >= 0 {
@@ -68,11 +72,11 @@ func (p *Partition) serveConsumer(log Log, f *Fetch, part *FetchPart, maxBytes i
 		r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), log.StartOffset(), log.LastStableOffset()
 		return nil
 	}
-	if !p.isLeader {
+	if !p.isLeader() {
 		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
 	}
 	if f.ReplicaID == AnyReplicaReader {
-		return p.readForRepair(f, part, maxBytes, minOne, r)
+		return p.readForReplica(log, f, part, maxBytes, minOne, r)
 	}
 	return p.readLog(log, f, part, maxBytes, minOne, r)
 }
@@ -87,17 +91,14 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	if f.ReadCommitted {
 		r.Aborted = noAborted
 	}
-	if part.LastFetchedEpoch >= 0 {
-		epoch, epochEnd := log.EndOffsetForEpoch(part.LastFetchedEpoch)
-		if epoch < 0 || epochEnd < 0 || part.Offset < start {
-			return kerr.OffsetOutOfRange
-		}
-		if epoch < part.LastFetchedEpoch || epochEnd < part.Offset {
-			r.DivergingEpoch, r.DivergingEnd = epoch, epochEnd
-			return nil
-		}
-	}
+	point, diverges, err := divergence.Check(log, part.Offset, part.LastFetchedEpoch)
 	switch {
+	case err != nil:
+		return err
+	case diverges:
+		r.DivergingEpoch = point.Epoch
+		r.DivergingEnd = point.End
+		return nil
 	case part.Offset < start || part.Offset > end:
 		return kerr.OffsetOutOfRange
 	case part.Offset >= readLimit || part.withheld:
@@ -152,7 +153,7 @@ func (p *Partition) readRecords(log Log, f *Fetch, offset, readLimit int64, maxB
 
 // readLocal reads a leader's latest small batches from memory, and all else from the log's files.
 func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxBytes int, minOne bool) (Slice, error) {
-	if p.isLeader && f.ReplicaID != AnyReplicaReader {
+	if p.isLeader() && f.ReplicaID != AnyReplicaReader {
 		if region, ok := log.ReadRecent(offset, maxBytes, readLimit); ok {
 			return region, nil
 		}
@@ -164,38 +165,4 @@ func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxByt
 		return log.ReadAhead(offset, maxBytes, minOne, readLimit)
 	}
 	return log.Read(offset, maxBytes, minOne, readLimit)
-}
-
-// The two reads below are Ottla's additions for self-healing. In a healthy cluster, neither adds anything.
-
-// readWithVerdict is readLog for a follower whose log may have missed a deletion (compaction_leader.go) or
-// be damaged (damage.go). It tells such a follower whether to start over. The caller holds mu for reading.
-func (p *Partition) readWithVerdict(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	needsNotice := p.needsCompactionNotice(log, f, part)
-	if needsNotice {
-		p.noteFetchOfCompactedRange(log, f, part)
-	}
-	if err := p.readLog(log, f, part, maxBytes, minOne, r); err != nil {
-		return err
-	}
-	if needsNotice && r.Records.Len > 0 {
-		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
-	}
-	if r.Records.Len > 0 && part.Offset < r.HighWatermark && !part.continues {
-		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
-	}
-	if part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
-		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
-	}
-	return nil
-}
-
-// readForRepair is readLog for a broker that repairs its own replica. The caller holds mu for reading.
-func (p *Partition) readForRepair(f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	log := p.logForRepair(part.Offset)
-	err := p.readLog(log, f, part, maxBytes, minOne, r)
-	if f.Version >= firstTaggedFetchVersion && log.Config().Compact {
-		r.Compaction = &protocol.CompactionNotice{RemovedTo: log.CompactionHistory().RemovedTo}
-	}
-	return err
 }

@@ -52,12 +52,12 @@ func (e *AppendEntry) failIf(err error) {
 func (p *Partition) completeAfterFlush(e *AppendEntry) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if !p.isLeader {
+	if !p.isLeader() {
 		return kerr.NotLeaderOrFollower
 	}
 	p.advanceHighWatermark() // whatever becomes of the entry, since the high watermark may have waited for this fsync
 	if p.state.LeaderEpoch != e.leaderEpoch {
-		if epoch, end := p.log.EndOffsetForEpoch(e.leaderEpoch); epoch != e.leaderEpoch || end <= e.Info.LastOffset {
+		if epoch, end := p.log.current.EndOffsetForEpoch(e.leaderEpoch); epoch != e.leaderEpoch || end <= e.Info.LastOffset {
 			return kerr.NotLeaderOrFollower
 		}
 		e.leaderEpoch = p.state.LeaderEpoch

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
@@ -26,31 +27,24 @@ type Position struct {
 func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.deleted || p.isLeader || p.log == nil || p.state.LeaderEpoch != leaderEpoch {
+	if !p.log.isOnline() || p.isLeader() || p.state.LeaderEpoch != leaderEpoch {
 		return ErrNotFollowing
 	}
-	highWatermark := p.log.HighWatermark()
-	err := fn(p.log)
-	if p.log.HighWatermark() != highWatermark { // fn raised it, or lowered it by a truncation
+	highWatermark := p.log.current.HighWatermark()
+	err := fn(p.log.current)
+	if p.log.current.HighWatermark() != highWatermark { // fn raised it, or lowered it by a truncation
 		p.m.scheduleCheckpoint()
 	}
 	return err
 }
 
 // FetchPosition returns where the follower's log ends, which is where it continues to fetch.
-//
-// If the log has no leader epochs, the leader cannot detect a divergence, so the first call in each
-// leader epoch truncates the log to its high watermark. Later calls must not truncate: fetched
-// messages of format 0 or 1 carry no epoch either, and would be discarded again and again.
 func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
-	p.finishRecopy()
+	p.beforeFetch()
 	err = p.asFollower(leaderEpoch, func(log Log) error {
 		firstInEpoch := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
 		if firstInEpoch {
-			log.DropEmptyEpoch()
-		}
-		if firstInEpoch && log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
-			if err := p.truncate(log, log.HighWatermark(), "uncommitted records have no leader epoch"); err != nil {
+			if err := p.startFollowing(log); err != nil {
 				return err
 			}
 		}
@@ -60,50 +54,60 @@ func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 	return pos, err
 }
 
-// AppendAsFollower appends the leader's response to a fetch at offset. It then adopts the leader's
-// high watermark and log start offset, as far as the local log reaches. If the response shows that
-// the follower has missed a deletion, it starts over with an empty log instead.
-func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
-	if request := p.grantedStartOver(leaderEpoch, d); request != nil {
-		return p.startOver(*request, d)
+// startFollowing prepares the log for the first fetch in a leader epoch. It must not run again in that epoch:
+// fetched messages of format 0 or 1 carry no epoch either, and would be discarded again and again.
+func (p *Partition) startFollowing(log Log) error {
+	log.DropEmptyEpoch()
+	if offset := divergence.FirstFetchOffset(log); offset < log.EndOffset() {
+		return p.truncate(log, offset, "uncommitted records have no leader epoch")
 	}
-	var startOverReason string
+	return nil
+}
+
+// AppendAsFollower appends the leader's response to a fetch at offset. It then adopts the leader's
+// high watermark and log start offset, as far as the local log reaches.
+func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
+	var instead func() error
 	err := p.asFollower(leaderEpoch, func(log Log) (err error) {
-		if end := log.EndOffset(); end != offset {
+		end := log.EndOffset()
+		instead, err = p.admitFetched(log, offset, d)
+		switch {
+		case instead != nil || err != nil:
+			return err
+		case end != offset:
 			return fmt.Errorf("fetched from offset %d, but the log of %s ends at %d", offset, p.Name(), end)
 		}
-		if p.m.cfg.CoordinateCompaction && p.mayBeCompacted(log, d) {
-			if startOverReason, err = p.checkHistory(log, d); startOverReason != "" || err != nil {
-				return err
-			}
-		}
-		if b := appendableBatches(d.Records, leaderEpoch); len(b) > 0 {
-			// On a full disk, the leader's log start offset still applies, since it may free space.
-			if err = logcopy.Append(log, b); err == nil {
-				p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
-			} else if !errors.Is(err, ErrDiskFull) {
-				return err
-			}
-		}
-		if highWatermark := min(d.HighWatermark, log.EndOffset()); highWatermark > log.HighWatermark() {
-			log.SetHighWatermark(highWatermark)
-		}
-		lag := max(d.HighWatermark-log.EndOffset(), 0)
-		p.lagPlusOne.Store(lag + 1)
-		if copying := p.balancerCopy.Load(); copying != nil {
-			p.m.throttles.balancer.Record(copying.Charge(len(d.Records), offset, log.EndOffset(), lag))
-		}
-		log.NotePartitionStart(d.LogStartOffset)
-		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
-			return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)
-		}
-		return err
+		return p.appendFetched(log, offset, d)
 	})
-	if startOverReason != "" {
-		err = p.startOver(StartOverRequest{LeaderEpoch: leaderEpoch, Reason: startOverReason, DamagedOffset: noDamage}, d)
+	if instead != nil {
+		err = instead()
 	}
 	if err == nil {
 		p.wake()
+	}
+	return err
+}
+
+// appendFetched does the work of AppendAsFollower. The caller holds mu for reading.
+func (p *Partition) appendFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (err error) {
+	if b := appendableBatches(d.Records, p.state.LeaderEpoch); len(b) > 0 {
+		// On a full disk, the leader's log start offset still applies, since it may free space.
+		if err = logcopy.Append(log, b); err == nil {
+			p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
+		} else if !errors.Is(err, ErrDiskFull) {
+			return err
+		}
+	}
+	end := log.EndOffset()
+	if highWatermark := min(d.HighWatermark, end); highWatermark > log.HighWatermark() {
+		log.SetHighWatermark(highWatermark)
+	}
+	lag := max(d.HighWatermark-end, 0)
+	p.lagPlusOne.Store(lag + 1)
+	p.onFetched(len(d.Records), offset, end, lag)
+	log.NotePartitionStart(d.LogStartOffset)
+	if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
+		return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)
 	}
 	return err
 }
@@ -132,19 +136,10 @@ func appendableBatches(b []byte, leaderEpoch int32) []byte {
 	return b
 }
 
-// TruncateDiverged removes the records that the leader does not have (KIP-101, KIP-595).
-//
-// divergingEpoch is the largest epoch in the leader's log that is not above the follower's last
-// epoch, and leaderEpochEnd is the offset at which that epoch ends in the leader's log. The two
-// logs can only agree up to where divergingEpoch ends in both, so the log is truncated to the
-// smaller of the two end offsets.
+// TruncateDiverged removes the records that the leader does not have, given the divergence.Point in its response.
 func (p *Partition) TruncateDiverged(leaderEpoch int32, divergingEpoch int32, leaderEpochEnd int64) error {
 	return p.asFollower(leaderEpoch, func(log Log) error {
-		target := leaderEpochEnd
-		if _, localEnd := log.EndOffsetForEpoch(divergingEpoch); localEnd >= 0 {
-			target = min(target, localEnd)
-		}
-		target = min(target, log.EndOffset())
+		target := divergence.TruncationOffset(log, divergence.Point{Epoch: divergingEpoch, End: leaderEpochEnd})
 		return p.truncate(log, target, "log diverges from the leader's")
 	})
 }
@@ -162,7 +157,7 @@ func (p *Partition) ResetOutOfRange(leaderEpoch int32, leaderStart, leaderEnd in
 			if err := log.TruncateFullyAndStartAt(leaderStart); err != nil {
 				return err
 			}
-			return p.markAfterCut(log, leaderEpoch)
+			return p.onEmptied(log)
 		}
 		return nil
 	})
@@ -174,7 +169,7 @@ func (p *Partition) truncate(log Log, offset int64, reason string) error {
 	end, highWatermark := log.EndOffset(), log.HighWatermark()
 	err := log.TruncateTo(offset)
 	p.logTruncation(end, log.EndOffset(), reason)
-	p.logLostAcknowledged(log.EndOffset())
+	p.onTruncation(log.EndOffset())
 	if log.EndOffset() < highWatermark {
 		p.logLostRecords(log.EndOffset(), highWatermark)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
 	"github.com/ottla-io/ottla/internal/replica/eventlog"
+	"github.com/ottla-io/ottla/internal/replica/isr"
 )
 
 // A leader takes part in two kinds of leader change: the controller asks it to release a partition
@@ -24,7 +25,7 @@ const (
 // checkAcknowledged is checkCommitted for an acks=1 write. That is complete at once, unless the
 // leadership is about to move.
 func (p *Partition) checkAcknowledged(leaderEpoch int32, offset int64) (complete bool, err error) {
-	switch p.gate.Pass(leaderEpoch, offset) {
+	switch p.ext.gate.Pass(leaderEpoch, offset) {
 	case ackgate.MayAcknowledge:
 		return true, nil
 	case ackgate.LostLeadership:
@@ -41,7 +42,7 @@ func (p *Partition) checkAcknowledged(leaderEpoch int32, offset int64) (complete
 // returns true, the leader acknowledges only committed records for the rest of the leader epoch, or until
 // Withdraw. Otherwise the caller may try again. Release never waits for a disk.
 func (p *Partition) Release(leaderEpoch int32) bool {
-	released, worthDraining := p.gate.Release(leaderEpoch)
+	released, worthDraining := p.ext.gate.Release(leaderEpoch)
 	if worthDraining { // the followers are fetching, and only new writes keep them behind
 		p.drain(releaseDrain)
 	}
@@ -50,18 +51,18 @@ func (p *Partition) Release(leaderEpoch int32) bool {
 
 // Withdraw undoes Release. The caller knows that no controller will act on the release.
 func (p *Partition) Withdraw(leaderEpoch int32) {
-	p.gate.Withdraw(leaderEpoch)
+	p.ext.gate.Withdraw(leaderEpoch)
 	p.m.env.Go("wake held writes", p.wake)
 }
 
 // drain makes acks=1 writes wait for the high watermark, for at most limit. It returns false while drains
 // are paused.
 func (p *Partition) drain(limit time.Duration) bool {
-	before, id := p.gate.StartDrain()
+	before, id := p.ext.gate.StartDrain()
 	if before == ackgate.NotDraining {
 		p.m.env.AfterFunc(limit, func() {
-			if p.gate.ChangeDrain(id, ackgate.Draining, ackgate.DrainPaused) {
-				p.m.env.AfterFunc(drainPause, func() { p.gate.ChangeDrain(id, ackgate.DrainPaused, ackgate.NotDraining) })
+			if p.ext.gate.ChangeDrain(id, ackgate.Draining, ackgate.DrainPaused) {
+				p.m.env.AfterFunc(drainPause, func() { p.ext.gate.ChangeDrain(id, ackgate.DrainPaused, ackgate.NotDraining) })
 				p.m.env.Go("wake held writes", p.wake)
 			}
 		})
@@ -87,25 +88,25 @@ func (p *Partition) joinRemovesLeader(joining int32) bool {
 
 // drainForReassignment reports whether every possible successor has the acknowledged records, and the
 // gate is closed. The high watermark does not show that, since it stands still below
-// min.insync.replicas. The caller holds followersMu, and mu for reading.
-func (p *Partition) drainForReassignment(joining *follower) bool {
-	replicatedTo := joining.logEnd
-	for i := range p.followers {
-		if f := &p.followers[i]; f.inISR && !slices.Contains(p.state.Removing, f.id) {
-			replicatedTo = min(replicatedTo, f.logEnd)
+// min.insync.replicas. The caller holds isrMu, and mu for reading.
+func (p *Partition) drainForReassignment(joining *isr.Follower) bool {
+	replicatedTo := joining.LogEnd
+	for _, f := range p.leader.Followers() {
+		if p.leader.InISR(f.ID) && !slices.Contains(p.state.Removing, f.ID) {
+			replicatedTo = min(replicatedTo, f.LogEnd)
 		}
 	}
 	lagMax := p.m.cfg.ReplicaLagMax
-	if replicatedTo < p.gate.Needed() && !joining.isCaughtUp(p.log.EndOffset(), p.m.env.Monotonic(), lagMax) {
+	if replicatedTo < p.ext.gate.Needed() && !joining.IsCaughtUp(p.log.current.EndOffset(), p.m.env.Monotonic(), lagMax) {
 		return false // a drain would hold the writes for longer than acks=all does
 	}
-	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.gate.Needed()
+	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.ext.gate.Needed()
 }
 
 // logLostAcknowledged warns if a truncation has discarded records that this broker has acknowledged, or
 // may have before a crash. The caller holds mu.
 func (p *Partition) logLostAcknowledged(newEnd int64) {
-	acknowledged, recovered := p.gate.Truncated(newEnd)
+	acknowledged, recovered := p.ext.gate.Truncated(newEnd)
 	if acknowledged+recovered == 0 {
 		return
 	}
@@ -124,7 +125,7 @@ func (p *Partition) logLostAcknowledged(newEnd int64) {
 func (m *Manager) logUnconfirmed() {
 	var unconfirmed []TopicPartition
 	for _, p := range m.All() {
-		if p.Log() != nil && p.gate.IsUnconfirmed(p.HighWatermark()) {
+		if p.Log() != nil && p.ext.gate.IsUnconfirmed(p.HighWatermark()) {
 			unconfirmed = append(unconfirmed, p.Name())
 		}
 	}

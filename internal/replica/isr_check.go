@@ -3,7 +3,6 @@ package replica
 import (
 	"fmt"
 	"sync"
-	"time"
 )
 
 // laggingSet holds the partitions that this broker leads and in which a follower has been behind at
@@ -12,8 +11,6 @@ import (
 type laggingSet struct {
 	mu         sync.Mutex
 	partitions []*Partition
-
-	nextWarning time.Duration
 }
 
 // watchISR adds p to the next ISR check, and schedules that check if p is the first partition in
@@ -32,7 +29,7 @@ func (m *Manager) watchISR(p *Partition) {
 
 // shrinkLagging is the ISR check: it empties the lagging set, and proposes to remove the followers
 // that have lagged for too long. A partition that still has a follower behind returns to the set,
-// because maybeShrink calls advanceHighWatermark, which calls watchISR.
+// because each attempt to advance the high watermark calls watchISR.
 func (m *Manager) shrinkLagging() {
 	m.lagging.mu.Lock()
 	partitions := m.lagging.partitions
@@ -41,12 +38,16 @@ func (m *Manager) shrinkLagging() {
 	if m.closed.Load() {
 		return
 	}
-	now := m.env.Monotonic()
-	m.warnOfSlowFollowers(partitions, now)
+	m.onISRCheck(partitions)
 	removals := isrRemovals{}
 	for _, p := range partitions {
 		p.lagging.Store(false)
-		p.maybeShrink(now, removals)
+		for _, id := range p.removeLagging() {
+			removals[id] = append(removals[id], p.Name())
+		}
+		// The high watermark also waits for caught-up followers outside the ISR. One of those may
+		// have fallen behind by now, which lets the high watermark advance.
+		p.advanceAndWake()
 	}
 	removals.log(m.env.Logger(), fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", m.cfg.ReplicaLagMax))
 }

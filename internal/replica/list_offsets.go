@@ -55,7 +55,7 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 		}
 	}
 	var errNotAvailable error
-	if q.Client && p.isLeader && p.epochStartOffset > log.HighWatermark() {
+	if q.Client && p.isLeader() && p.leader.EpochStart() > log.HighWatermark() {
 		errNotAvailable = kerr.OffsetNotAvailable
 	}
 	var found TimestampOffset

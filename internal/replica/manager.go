@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"cmp"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,32 +151,26 @@ type Manager struct {
 	peers     Peers
 	throttles throttles
 
-	isLeaving     atomic.Bool // see BeginShutdown
-	streamBudgets *flow.Budgets
-
-	mirrorTopics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
+	// The state of the extensions.
+	recopies        recopies
+	salvage         atomic.Pointer[Salvage]
+	mirroring       mirroring
+	streamBudgets   *flow.Budgets
+	isLeaving       atomic.Bool  // see BeginShutdown
+	nextSlowWarning atomic.Int64 // see warnOfSlowFollowers
 
 	applyMu sync.Mutex                  // held while an image is applied; taken before all other locks
 	img     atomic.Pointer[image.Image] // the latest applied image
 
-	// movesMu serializes client requests that start or cancel a move between log directories. It is
-	// taken before mu.
+	// movesMu serializes client requests that start or cancel a move between log directories.
 	movesMu sync.Mutex
-	// startOverMu keeps two partitions from counting on the same free space for their new copies.
-	startOverMu sync.Mutex
-	// compareMu lets one finished copy at a time be compared with its old log, which takes up to 100 MB.
-	compareMu sync.Mutex
-	// cutMu is held while a failback cuts a log, for the same reason and so that Close can wait for it.
-	cutMu   sync.Mutex
-	salvage atomic.Pointer[Salvage]
 
-	// A change of byName and byID takes mu and then lookupMu, so a reader needs only one of them.
-	// Requests take lookupMu.
-	lookupMu striped.RWMutex
-	mu       sync.RWMutex
-	byName   map[string]*topic
-	byID     map[uuid.UUID]*topic
-	movers   []*mover.Mover // they copy replicas between log directories; each is nil until first needed
+	// mu guards the three fields below, and is held only for a lookup or an assignment. The maps change only
+	// under applyMu, and their values are immutable.
+	mu     striped.RWMutex
+	byName map[string]*topic
+	byID   map[uuid.UUID]*topic
+	movers []*mover.Mover // they copy replicas between log directories; each is nil until first needed
 
 	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
 	// write is scheduled only when a high watermark has changed.
@@ -232,9 +224,7 @@ func (m *Manager) Join(p Peers) {
 // Partition returns the local replica of a partition. It fails with NOT_LEADER_OR_FOLLOWER if only
 // other brokers have replicas, and with UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist.
 func (m *Manager) Partition(tp TopicPartition) (*Partition, error) {
-	stripe := m.lookupMu.RLock()
-	p := m.byName[tp.Topic].partition(tp.Partition)
-	stripe.RUnlock()
+	p := m.topic(tp.Topic).partition(tp.Partition)
 	if p == nil {
 		return nil, m.notHostedError(tp.Topic, tp.Partition)
 	}
@@ -243,7 +233,7 @@ func (m *Manager) Partition(tp TopicPartition) (*Partition, error) {
 
 // PartitionByID is like Partition, and fails with UNKNOWN_TOPIC_ID for an unknown id.
 func (m *Manager) PartitionByID(id uuid.UUID, index int32) (*Partition, error) {
-	stripe := m.lookupMu.RLock()
+	stripe := m.mu.RLock()
 	p := m.byID[id].partition(index)
 	stripe.RUnlock()
 	if p != nil {
@@ -263,21 +253,16 @@ func (m *Manager) Image() *image.Image { return m.img.Load() }
 func (m *Manager) Waiting() int { return m.purgatory.Len() }
 
 // All returns the local replicas, sorted by topic and index.
-func (m *Manager) All() []*Partition {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	var partitions []*Partition
-	for _, t := range m.byName {
-		for _, p := range t.partitions {
-			if p != nil {
-				partitions = append(partitions, p)
-			}
-		}
-	}
-	slices.SortFunc(partitions, func(a, b *Partition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
-	})
+func (m *Manager) All() (partitions []*Partition) {
+	m.Each(func(p *Partition) { partitions = append(partitions, p) })
 	return partitions
+}
+
+// topic returns the local replicas of a topic, or nil.
+func (m *Manager) topic(name string) *topic {
+	stripe := m.mu.RLock()
+	defer stripe.RUnlock()
+	return m.byName[name]
 }
 
 func (t *topic) partition(index int32) *Partition {
@@ -336,8 +321,8 @@ func (m *Manager) Close() error {
 	for _, p := range m.All() {
 		p.stop()
 	}
-	m.cutMu.Lock() // a cut ends at its next read, and removes its unfinished copy
-	defer m.cutMu.Unlock()
+	m.mirroring.cutMu.Lock() // a cut ends at its next read, and removes its unfinished copy
+	defer m.mirroring.cutMu.Unlock()
 	m.logUnconfirmed()
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		return fmt.Errorf("checkpoint high watermarks: %w", err)

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/isr"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -23,12 +26,22 @@ type MirrorTopic struct {
 	Cuts     []MirrorCut // by partition
 }
 
+// mirroring is the state of mirrors on one broker.
+type mirroring struct {
+	topics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
+	// cutMu is held while a failback cuts a log, so that two cuts do not count on the same free space, and so
+	// that Close can wait for it.
+	cutMu sync.Mutex
+}
+
 // SetMirrorTopics replaces the mirror topics. The caller must not modify the map afterwards, and must
 // call it before Apply sees a new mirror topic.
-func (m *Manager) SetMirrorTopics(topics map[uuid.UUID]MirrorTopic) { m.mirrorTopics.Store(&topics) }
+func (m *Manager) SetMirrorTopics(topics map[uuid.UUID]MirrorTopic) {
+	m.mirroring.topics.Store(&topics)
+}
 
 func (p *Partition) mirrorTopic() (t MirrorTopic, exists bool) {
-	if topics := p.m.mirrorTopics.Load(); topics != nil {
+	if topics := p.m.mirroring.topics.Load(); topics != nil {
 		t, exists = (*topics)[p.ID]
 	}
 	return t, exists
@@ -127,16 +140,17 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, end, restartAt int64, batc
 // ISRHasReached reports whether every follower in the ISR has fetched from offset or beyond. The high
 // watermark does not say so after AppendMirrored has restarted the log.
 func (p *Partition) ISRHasReached(offset int64) bool {
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	return !slices.ContainsFunc(p.followers, func(f follower) bool { return f.inISR && f.logEnd < offset })
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	isBehind := func(f isr.Follower) bool { return p.leader.InISR(f.ID) && f.LogEnd < offset }
+	return !p.isLeader() || !slices.ContainsFunc(p.leader.Followers(), isBehind)
 }
 
 // IsUnderMinISR reports whether the ISR is too small for the high watermark to move.
 func (p *Partition) IsUnderMinISR() bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return len(p.state.ISR) < p.effectiveMinISR()
+	return p.isUnderMinISR()
 }
 
 // FollowMirroredStart raises the log start offset to the source's, as far as records are committed.

@@ -34,10 +34,10 @@ func CompactedTo(log Log) int64 {
 // background job. The caller holds applyMu and mu.
 func (p *Partition) applyCut(s State) {
 	t, _ := p.mirrorTopic()
-	if int(p.Index) >= len(t.Cuts) || p.log == nil {
+	if int(p.Index) >= len(t.Cuts) || !p.log.isOnline() {
 		return
 	}
-	log, cut := p.log, t.Cuts[p.Index]
+	log, cut := p.log.current, t.Cuts[p.Index]
 	if cut.Whole {
 		cut.Offset, cut.SaveFrom = 0, 0
 	}
@@ -50,7 +50,7 @@ func (p *Partition) applyCut(s State) {
 	if log.StartOffset() >= log.EndOffset() && (p.state.LeaderEpoch >= cut.Epoch || !t.ReadOnly && canLead) {
 		return
 	}
-	p.log, p.isCutting = nil, true
+	p.log.lend()
 	p.m.env.Go("failback cut", func() { p.finishCut(log, s.LeaderEpoch, p.cut(log, cut)) })
 }
 
@@ -71,8 +71,8 @@ func (p *Partition) markAfterCut(log Log, leaderEpoch int32) error {
 // cut sets records aside, and truncates the log. The caller holds no lock.
 func (p *Partition) cut(log Log, cut MirrorCut) error {
 	m := p.m
-	m.cutMu.Lock()
-	defer m.cutMu.Unlock()
+	m.mirroring.cutMu.Lock()
+	defer m.mirroring.cutMu.Unlock()
 	if p.isStopped() {
 		return unmirrored.ErrCancelled
 	}
@@ -96,7 +96,7 @@ func (p *Partition) cut(log Log, cut MirrorCut) error {
 	}
 	p.mu.RLock() // keeps the replica from being deleted, and its name from being reused
 	defer p.mu.RUnlock()
-	if p.deleted {
+	if p.log.isStopped() {
 		return unmirrored.ErrCancelled
 	}
 	if err := log.TruncateTo(cut.Offset); err != nil {
@@ -107,7 +107,7 @@ func (p *Partition) cut(log Log, cut MirrorCut) error {
 	} else {
 		log.ResumeCleaning()
 	}
-	p.gate.Truncated(log.EndOffset())
+	p.ext.gate.Truncated(log.EndOffset())
 	m.scheduleCheckpoint()
 	return nil
 }
@@ -123,27 +123,23 @@ func (p *Partition) finishCut(log Log, leaderEpoch int32, cutErr error) {
 	}
 	p.mu.Lock()
 	s := p.state
-	p.isCutting = false
 	if cutErr != nil {
-		p.mu.Unlock()
+		p.log.takeBack(nil)
+		p.unlock()
 		m.env.Logger().Error("Replica is offline, because it cannot set aside its unmirrored records; check the disk and its free space, "+
 			"then restart the broker", "partition", p.Name(), "error", cutErr)
 		m.reportIfLost(m.Image(), p, s.Directory)
 		return
 	}
-	p.log, p.state.LeaderEpoch = log, leaderEpoch
+	p.log.takeBack(log)
+	p.state.LeaderEpoch = leaderEpoch
+	p.beforeEpoch(s)
 	p.enterState(s, true /* newEpoch */)
-	p.mu.Unlock()
+	p.unlock()
 	m.startReplica(m.Image(), p, s, true /* hasNewLog */)
 	m.logs.ReportSummaries()
 }
 
-// isStopped reports whether the replica is deleted, or the Manager is closing.
-func (p *Partition) isStopped() bool {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	return p.deleted || p.m.closed.Load()
-}
 
 // CheckSpaceToSetAside returns an error if a copy of the records from an offset on would fill the disk.
 func (p *Partition) CheckSpaceToSetAside(log Log, from int64) error {

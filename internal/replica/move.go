@@ -76,17 +76,17 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 // beginMove starts copying a replica into its future log.
 func (m *Manager) beginMove(p *Partition, future Log) {
 	p.mu.Lock()
-	p.future = future
-	p.mu.Unlock()
+	p.log.setFuture(future)
+	p.unlock()
 	m.moverOf(p).Add(&movingReplica{Partition: p, target: future}, future)
 }
 
 // endMove stops the copying, and leaves the future log on disk.
 func (m *Manager) endMove(p *Partition) {
 	p.mu.Lock()
-	moving := p.future != nil
-	p.future = nil
-	p.mu.Unlock()
+	moving := p.log.future != nil
+	p.log.setFuture(nil)
+	p.unlock()
 	if moving {
 		m.moverOf(p).Drop(p.Name())
 	}
@@ -124,21 +124,21 @@ type movingReplica struct {
 
 func (p *movingReplica) Directory() (uuid.UUID, bool) { return p.m.logs.DirectoryOf(p.Name()) }
 func (p *movingReplica) FutureDirectory() uuid.UUID   { return p.m.logs.FutureDirectory(p.Name()) }
-func (p *movingReplica) SetFutureReported(is bool)    { p.futureDirReported.Store(is) }
+func (p *movingReplica) SetFutureReported(is bool)    { p.log.futureDirReported.Store(is) }
 
 func (p *movingReplica) Report(directory uuid.UUID, onAccepted func()) {
 	p.m.reportDirectory(p.Partition, directory, onAccepted)
 }
 
 func (p *movingReplica) Throttle() *throttle.Throttle {
-	if p.balancerRelocation.Load() {
+	if p.ext.balancing.isRelocating.Load() {
 		return p.m.throttles.balancer
 	}
 	return p.m.throttles.moves
 }
 
 // isOver reports whether the move was cancelled, or the replica is deleted or offline. The caller holds mu.
-func (p *movingReplica) isOver() bool { return p.deleted || p.log == nil || p.future != p.target }
+func (p *movingReplica) isOver() bool { return !p.log.isOnline() || p.log.future != p.target }
 
 func (p *movingReplica) Copy(check *logcopy.Check, limit int) (bytes int, caughtUp bool, err error) {
 	start, before := p.target.StartOffset(), p.target.EndOffset()
@@ -147,13 +147,13 @@ func (p *movingReplica) Copy(check *logcopy.Check, limit int) (bytes int, caught
 		p.mu.RUnlock()
 		return 0, false, mover.ErrNotMoving
 	}
-	bytes, caughtUp, err = logcopy.Step(p.log, p.target, limit)
+	bytes, caughtUp, err = logcopy.Step(p.log.current, p.target, limit)
 	if err == nil && (caughtUp || !check.HasRun()) {
-		err = check.Run(p.log, p.target)
+		err = check.Run(p.log.current, p.target)
 	}
 	charged, end := bytes, p.target.EndOffset()
-	if p.balancerRelocation.Load() {
-		charged = p.backlog.Charge(bytes, before, end, max(p.log.EndOffset()-end, 0))
+	if p.ext.balancing.isRelocating.Load() {
+		charged = p.backlog.Charge(bytes, before, end, max(p.log.current.EndOffset()-end, 0))
 	}
 	p.mu.RUnlock()
 	p.Throttle().RecordLocal(charged)
@@ -167,12 +167,12 @@ func (p *movingReplica) Copy(check *logcopy.Check, limit int) (bytes int, caught
 func (p *movingReplica) Replace(check *logcopy.Check, limit int) (replaced bool, err error) {
 	defer p.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock()
 	if p.isOver() {
 		return false, mover.ErrNotMoving
 	}
 	for {
-		n, caughtUp, err := logcopy.Step(p.log, p.target, limit)
+		n, caughtUp, err := logcopy.Step(p.log.current, p.target, limit)
 		if err != nil || n == 0 && !caughtUp {
 			return false, err
 		}
@@ -180,13 +180,16 @@ func (p *movingReplica) Replace(check *logcopy.Check, limit int) (replaced bool,
 			break
 		}
 	}
-	if err := check.Run(p.log, p.target); err != nil {
+	if err := check.Run(p.log.current, p.target); err != nil {
 		return false, err
 	}
 	log, err := p.m.logs.Replace(p.Name())
-	p.log, p.future = log, nil
-	p.isLeader = p.isLeader && log != nil
-	if p.isLeader && log.LatestEpoch() < p.state.LeaderEpoch { // an epoch without records is not copied
+	p.log.set(log)
+	p.log.setFuture(nil)
+	if !p.log.isOnline() {
+		p.resign()
+	}
+	if p.isLeader() && log.LatestEpoch() < p.state.LeaderEpoch { // an epoch without records is not copied
 		err = cmp.Or(err, log.AssignEpochStart(p.state.LeaderEpoch, log.EndOffset()))
 	}
 	p.trackAbsences()

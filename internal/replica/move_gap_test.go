@@ -35,10 +35,10 @@ func TestMoveDoesNotTrustACopyWithAGap(t *testing.T) {
 			w.do(func() {
 				p := w.partition()
 				if !c.caughtUp {
-					must(t, p.future.TruncateTo(75))
+					must(t, p.log.future.TruncateTo(75))
 				}
-				must(t, p.future.Flush())
-				want, path = content(t, p.Log()), p.future.Segments()[c.segment].Path(layout.LogSuffix)
+				must(t, p.log.future.Flush())
+				want, path = content(t, p.Log()), p.log.future.Segments()[c.segment].Path(layout.LogSuffix)
 				w.node.Kill()
 			})
 			w.node, w.silent = w.node.Restart(), false

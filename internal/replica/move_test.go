@@ -237,8 +237,8 @@ func TestFutureLogFollowsATruncation(t *testing.T) {
 	})
 	w.sim.RunFor(3 * time.Second)
 	w.do(func() {
-		if p := w.partition(); !bytes.Equal(content(t, p.Log()), content(t, p.future)) || p.future.EndOffset() != 17 {
-			t.Errorf("the copy ends at %d", p.future.EndOffset())
+		if p := w.partition(); !bytes.Equal(content(t, p.Log()), content(t, p.log.future)) || p.log.future.EndOffset() != 17 {
+			t.Errorf("the copy ends at %d", p.log.future.EndOffset())
 		}
 		l := w.partition().Log()
 		must(t, l.TruncateFullyAndStartAt(100)) // far behind the leader's start
@@ -246,7 +246,7 @@ func TestFutureLogFollowsATruncation(t *testing.T) {
 	})
 	w.sim.RunFor(3 * time.Second)
 	w.do(func() {
-		if f := w.partition().future; f.StartOffset() != 100 || f.EndOffset() != 101 {
+		if f := w.partition().log.future; f.StartOffset() != 100 || f.EndOffset() != 101 {
 			t.Errorf("the copy has offsets %d to %d", f.StartOffset(), f.EndOffset())
 		}
 	})
@@ -291,7 +291,7 @@ func TestMovesAreThrottled(t *testing.T) {
 	})
 	w.sim.RunFor(20 * time.Second)
 	w.do(func() {
-		if copied := w.partition().future.Size(); copied < 15_000 || copied > 22_000 {
+		if copied := w.partition().log.future.Size(); copied < 15_000 || copied > 22_000 {
 			t.Errorf("%d bytes of %d were copied in 20 s", copied, size)
 		}
 		w.limit("10000000")
@@ -451,8 +451,8 @@ func TestADirectoryFailsDuringAMove(t *testing.T) {
 		w.sim.RunFor(5 * time.Second)
 		w.do(func() {
 			p := w.partition()
-			if online := p.Log() != nil; online != (broken == "/b/") || p.future != nil {
-				t.Errorf("%s failed: the replica is online: %t, and still moves: %t", broken, online, p.future != nil)
+			if online := p.Log() != nil; online != (broken == "/b/") || p.log.future != nil {
+				t.Errorf("%s failed: the replica is online: %t, and still moves: %t", broken, online, p.log.future != nil)
 			}
 			if w.said != (uuid.UUID{1}) {
 				t.Errorf("%s failed: the controller was told %v", broken, w.told)

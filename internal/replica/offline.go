@@ -22,10 +22,7 @@ func (m *Manager) Offline(partitions, futures []TopicPartition) {
 	defer m.unfollowOffline()
 	var names []string
 	for _, tp := range partitions {
-		m.mu.RLock()
-		p := m.byName[tp.Topic].partition(tp.Partition)
-		m.mu.RUnlock()
-		if p != nil {
+		if p := m.topic(tp.Topic).partition(tp.Partition); p != nil {
 			p.goOffline()
 			names = append(names, tp.String())
 		}
@@ -93,16 +90,4 @@ func (p *Partition) isOfflineOn(broker int32) bool {
 	img := p.m.img.Load()
 	b, state := img.Cluster.Broker(broker), img.Topics.Partition(p.Topic, p.Index)
 	return b != nil && state != nil && state.HasReplica(broker) && !b.HasOnlineDirectory(state.Directory(broker))
-}
-
-// goOffline drops the replica's log and its leadership, and completes the requests that wait for
-// it.
-func (p *Partition) goOffline() {
-	p.mu.Lock()
-	p.log, p.isLeader = nil, false
-	p.followersMu.Lock()
-	p.followers, p.pendingISR = nil, nil
-	p.followersMu.Unlock()
-	p.mu.Unlock()
-	p.wake()
 }

@@ -1,12 +1,12 @@
 package replica
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/replica/isr"
 )
 
 // RackAwareSelector is the only value of replica.selector.class that Kafka ships.
@@ -18,7 +18,7 @@ const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelec
 // offset, and among several to the one with the highest log end offset. The caller holds mu for
 // reading.
 func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
-	if !p.m.cfg.RackAware || !p.isLeader || f.isFollower() || f.onlyLeader() || f.Rack == "" {
+	if !p.m.cfg.RackAware || !p.isLeader() || f.isFollower() || f.onlyLeader() || f.Rack == "" {
 		return NoLeader
 	}
 	cluster := p.m.img.Load().Cluster
@@ -29,32 +29,27 @@ func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
 	if inClientRack(p.m.cfg.NodeID) {
 		return NoLeader
 	}
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	var best *follower
-	for i := range p.followers {
-		candidate := &p.followers[i]
-		hasOffset := candidate.logStart <= part.Offset && part.Offset <= candidate.logEnd
-		if slices.Contains(p.state.ISR, candidate.id) && hasOffset && inClientRack(candidate.id) &&
-			(best == nil || candidate.isAheadOf(best)) {
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	var best *isr.Follower
+	followers := p.leader.Followers()
+	for i := range followers {
+		candidate := &followers[i]
+		hasOffset := candidate.LogStart <= part.Offset && part.Offset <= candidate.LogEnd
+		if slices.Contains(p.state.ISR, candidate.ID) && hasOffset && inClientRack(candidate.ID) &&
+			(best == nil || candidate.IsAheadOf(best)) {
 			best = candidate
 		}
 	}
 	if best == nil {
 		return NoLeader
 	}
-	return best.id
+	return best.ID
 }
 
 func hasListener(b *image.Broker, listener string) bool {
 	_, ok := b.Endpoint(listener)
 	return ok
-}
-
-func (f *follower) isAheadOf(other *follower) bool {
-	return cmp.Or(
-		cmp.Compare(f.logEnd, other.logEnd), cmp.Compare(f.lastCaughtUp, other.lastCaughtUp), cmp.Compare(f.id, other.id),
-	) > 0
 }
 
 // recentConsumerWindow is how long after a consumer's read a follower still counts as having

@@ -38,52 +38,60 @@ type recopy struct {
 // that calls for it. It fails with ErrNotFollowing while the replica is in the ISR.
 func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchResponsePartitionData) error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.deleted || p.isLeader || p.log == nil || p.state.LeaderEpoch != request.LeaderEpoch ||
+	defer p.unlock()
+	if !p.log.isOnline() || p.isLeader() || p.state.LeaderEpoch != request.LeaderEpoch ||
 		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return ErrNotFollowing
 	}
-	p.m.startOverMu.Lock()
-	defer p.m.startOverMu.Unlock()
-	if r := p.recopy.Load(); r != nil && r.isWhole {
+	p.m.recopies.startOverMu.Lock()
+	defer p.m.recopies.startOverMu.Unlock()
+	if r := p.ext.healing.recopy.Load(); r != nil && r.isWhole {
 		p.keepOldLog("the replica had to start over again before this log was compared with its copy")
 	}
 	notice, _ := d.CompactionNotice()
-	copyBytes := cmp.Or(notice.LogBytes, p.log.Size()) // a Kafka leader does not say
-	if err := p.checkSpaceToStartOver(p.log, copyBytes); err != nil {
+	copyBytes := cmp.Or(notice.LogBytes, p.log.current.Size()) // a Kafka leader does not say
+	if err := p.checkSpaceToStartOver(p.log.current, copyBytes); err != nil {
 		err = fmt.Errorf("the log must be copied again, but %w", err)
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
 		return err
 	}
 	defer p.m.logs.ReportSummaries()
-	if p.future != nil { // the copy in another log directory lacks the same records
-		if err := p.future.TruncateFullyAndStartAt(0); err != nil {
+	if p.log.future != nil { // the copy in another log directory lacks the same records
+		if err := p.log.future.TruncateFullyAndStartAt(0); err != nil {
 			return err
 		}
 	}
-	var err error
-	if p.log, err = p.m.logs.StartOver(p.Name(), copyBytes, request.Reason); err != nil {
+	empty, err := p.m.logs.StartOver(p.Name(), copyBytes, request.Reason)
+	p.log.set(empty)
+	if err != nil {
 		return err
 	}
-	if p.future != nil {
-		p.log.PauseCleaning()
+	if p.log.future != nil {
+		p.log.current.PauseCleaning()
 	}
-	p.startOverRequest.Store(nil)
+	p.ext.healing.startOverRequest.Store(nil)
 	p.trackAbsences()
 	p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), request.Reason)
-	if p.recopy.Load() == nil {
+	if p.ext.healing.recopy.Load() == nil {
 		p.openOldLog(request)
 	}
 	return nil
 }
 
-// openOldLog sets p.recopy if a log is set aside. The caller holds mu.
+// openOldLog sets healing.recopy if a log is set aside. The caller holds mu.
 func (p *Partition) openOldLog(request StartOverRequest) {
-	switch old, err := p.m.logs.OpenSetAside(p.log); {
+	switch old, err := p.m.logs.OpenSetAside(p.log.current); {
 	case err != nil:
 		p.keepOldLog("it was set aside for a new copy, and cannot be opened again: " + err.Error())
 	case old != nil:
-		p.recopy.Store(&recopy{old: old, leaderEpoch: request.LeaderEpoch, damagedOffset: request.DamagedOffset, keepReason: request.KeepReason})
+		p.ext.healing.recopy.Store(&recopy{old: old, leaderEpoch: request.LeaderEpoch, damagedOffset: request.DamagedOffset, keepReason: request.KeepReason})
+	}
+}
+
+// closeOldLog closes the files of the log that is set aside, if there is one. The caller holds mu.
+func (p *Partition) closeOldLog() {
+	if r := p.ext.healing.recopy.Load(); r != nil {
+		_ = r.old.CloseFiles() // it has only been read
 	}
 }
 
@@ -103,27 +111,27 @@ func (p *Partition) checkSpaceToStartOver(log Log, copyBytes int64) error {
 
 // logForRepair returns the log that serves another replica's repair at offset. The caller holds mu.
 func (p *Partition) logForRepair(offset int64) Log {
-	if r := p.recopy.Load(); r != nil && offset >= p.log.HighWatermark() && offset < r.old.HighWatermark() {
+	if r := p.ext.healing.recopy.Load(); r != nil && offset >= p.log.current.HighWatermark() && offset < r.old.HighWatermark() {
 		return r.old
 	}
-	return p.log
+	return p.log.current
 }
 
 // interruptRecopy runs before the state of a new leader epoch applies, which includes the first state
 // after a start. It decides which of the two logs the replica goes on with. The caller holds mu.
 func (p *Partition) interruptRecopy(s State) {
-	p.startOverRequest.Store(nil)
-	if p.state.PartitionEpoch < 0 {
+	p.ext.healing.startOverRequest.Store(nil)
+	if p.isNew() {
 		p.openOldLog(StartOverRequest{LeaderEpoch: noLeaderEpoch, DamagedOffset: noDamage})
 	}
-	r := p.recopy.Load()
+	r := p.ext.healing.recopy.Load()
 	if r == nil || r.isWhole {
 		return
 	}
 	defer p.m.logs.ReportSummaries()
 	self := p.m.cfg.NodeID
-	end, oldEnd := p.log.EndOffset(), r.old.EndOffset()
-	copyIsAhead := end > oldEnd || p.log.EpochAt(end-1) > r.old.EpochAt(oldEnd-1)
+	end, oldEnd := p.log.current.EndOffset(), r.old.EndOffset()
+	copyIsAhead := end > oldEnd || p.log.current.EpochAt(end-1) > r.old.EpochAt(oldEnd-1)
 	followsAnother := s.Leader != self && s.Leader != NoLeader
 	switch {
 	case copyIsAhead && (slices.Contains(s.ISR, self) || slices.Contains(s.ELR, self)):
@@ -181,25 +189,25 @@ func (r *recopy) mayBeDamagedBelow(end int64) bool {
 // restoreOldLog replaces the unfinished copy by the old log. The caller holds mu.
 func (p *Partition) restoreOldLog(r *recopy, keepCopy bool) {
 	logs := p.m.logs
-	p.recopy.Store(nil)
+	p.ext.healing.recopy.Store(nil)
 	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
 	if logs.PathOf(p.Name(), true /* future */) == filepath.Dir(r.old.Dir()) { // the replica was moving back there
-		p.future = nil
+		p.log.setFuture(nil)
 		_ = logs.DropFuture(p.Name()) // on an error, the directory is offline and the next call fails
 	}
-	var err error
-	p.log, err = logs.RestoreSetAside(p.Name(), keepCopy, "the copy was unfinished when the leader epoch changed or the broker restarted")
+	old, err := logs.RestoreSetAside(p.Name(), keepCopy, "the copy was unfinished when the leader epoch changed or the broker restarted")
+	p.log.set(old)
 	if err != nil {
 		p.m.env.Logger().Error("Replica is offline; check the disk, then restart the broker", "partition", p.Name(), "error", err)
 		return
 	}
-	p.behindSinceMs.Store(notBehind)
+	p.ext.healing.behindSinceMs.Store(notBehind)
 	if future := logs.Future(p.Name()); future != nil {
-		p.log.PauseCleaning()
+		p.log.current.PauseCleaning()
 		_ = future.TruncateFullyAndStartAt(0) // an error fails the future log, and with it the move
 	}
 	if r.damagedOffset != noDamage {
-		p.log.ReportDamage(r.damagedOffset)
+		p.log.current.ReportDamage(r.damagedOffset)
 	}
 }
 
@@ -208,8 +216,9 @@ func (p *Partition) checkRecopy(s State) {
 	if !slices.Contains(s.ISR, p.m.cfg.NodeID) {
 		return
 	}
-	p.behindSinceMs.Store(notBehind)
-	if p.finishRecopy(); p.recopy.Load() == nil { // it may have waited for space, until a new leader let it continue
+	p.ext.healing.behindSinceMs.Store(notBehind)
+	p.finishRecopy()
+	if p.ext.healing.recopy.Load() == nil { // it may have waited for space, until a new leader let it continue
 		p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
 	}
 }
@@ -218,7 +227,7 @@ func (p *Partition) checkRecopy(s State) {
 // log. It must also reach the end of the leader's compacted range, because a value that the old log has
 // may be missing here in favor of a later one. The caller holds no lock.
 func (p *Partition) finishRecopy() {
-	r := p.recopy.Load()
+	r := p.ext.healing.recopy.Load()
 	if r == nil {
 		return
 	}
@@ -231,9 +240,9 @@ func (p *Partition) finishRecopy() {
 		return
 	}
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock()
 	switch {
-	case p.deleted || p.log != log || p.recopy.Load() != r || r.isWhole:
+	case p.log.isStopped() || p.log.current != log || p.ext.healing.recopy.Load() != r || r.isWhole:
 	case r.sourceWasDamaged.Load():
 		p.keepOldLog("its new copy comes from a damaged leader, and may lack records that this log has")
 	case r.keepReason != "":
@@ -252,14 +261,14 @@ const reasonReplaced = "a whole new copy has replaced it"
 // compareCopy deletes the old log of a replica that has missed a deletion, unless it may be the only one
 // with the keys of a segment that the leader has lost. It reads both logs. The caller holds no lock.
 func (p *Partition) compareCopy(r *recopy, copied Log) {
-	isObsolete := func() bool { return p.m.closed.Load() || p.recopy.Load() != r }
-	p.m.compareMu.Lock()
+	isObsolete := func() bool { return p.m.closed.Load() || p.ext.healing.recopy.Load() != r }
+	p.m.recopies.compareMu.Lock()
 	lacking, err := r.old.KeysLackingIn(copied, isObsolete)
-	p.m.compareMu.Unlock()
+	p.m.recopies.compareMu.Unlock()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock()
 	switch {
-	case p.deleted || isObsolete():
+	case p.log.isStopped() || isObsolete():
 	case err != nil:
 		p.keepOldLog("it cannot be compared with its new copy: " + err.Error())
 	case lacking.Count > lacking.MaxDeleted:
@@ -276,14 +285,14 @@ func (p *Partition) compareCopy(r *recopy, copied Log) {
 
 // keepOldLog ends a recopy, and leaves the old log on disk for the operator.
 func (p *Partition) keepOldLog(reason string) {
-	p.recopy.Store(nil)
+	p.ext.healing.recopy.Store(nil)
 	p.m.logs.KeepSetAside(p.Name(), p.ID, reason)
 	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
 }
 
 // endRecopy deletes the log that startOver has set aside, if there is one.
 func (p *Partition) endRecopy(reason string) {
-	p.recopy.Store(nil)
+	p.ext.healing.recopy.Store(nil)
 	p.m.logs.DeleteSetAside(p.Name(), p.ID, reason)
 	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
 }

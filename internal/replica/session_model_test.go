@@ -174,7 +174,8 @@ func TestIdleFollowerStaysCaughtUp(t *testing.T) {
 		}
 		if epoch == 30 {
 			w.produce("t", AcksLeader, 0, 1)
-			p.maybeShrink(w.node.Monotonic(), isrRemovals{})
+			p.removeLagging()
+			p.advanceAndWake()
 			if shrinks > 0 {
 				t.Fatal("the first append after a quiet minute shrinks the ISR")
 			}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/replica/isr"
 )
 
 // A fetch session subscribes to changes of its partitions, and keeps a "ready set" of the
@@ -88,14 +90,11 @@ func (p *sessionPartition) subscribe(source *Partition) {
 	}
 }
 
-// lastCaughtUpWhileIdle returns the time of the last fetch that skipped this partition because it
-// was idle, or 0 if p is nil. A follower's partition is idle only if the follower has all of its
+// LastIdleFetch returns the time of the last fetch that skipped this partition because it
+// was idle, or 0. A follower's partition is idle only if the follower has all of its
 // records. The leader therefore counts the follower as caught up at that time, although it did not
 // read the partition.
-func (p *sessionPartition) lastCaughtUpWhileIdle() time.Duration {
-	if p == nil {
-		return 0
-	}
+func (p *sessionPartition) LastIdleFetch() time.Duration {
 	if lastUsed := p.session.LastUsed(); p.idle.Load() {
 		return lastUsed
 	}
@@ -256,7 +255,7 @@ func (s *session) nextTurn(p *sessionPartition) {
 
 // drop ends the subscription of a partition that leaves the session. The caller holds mu.
 func (s *session) drop(p *sessionPartition) {
-	s.markReady(p) // freezes lastCaughtUpWhileIdle; collect removes p from the ready set
+	s.markReady(p) // freezes LastIdleFetch; collect removes p from the ready set
 	p.subscribe(nil)
 	p.dropped = true
 }
@@ -287,15 +286,15 @@ func (p *Partition) isSettled(f *Fetch, part *FetchPart, r *FetchResult) bool {
 	if f.kind == confirmOnly || part.WantsToStartOver {
 		return false
 	}
-	if part.entry == nil || !p.isLeader || r.DivergingEpoch >= 0 || part.Offset < f.readLimit(p.log) {
+	if part.entry == nil || !p.isLeader() || r.DivergingEpoch >= 0 || part.Offset < f.readLimit(p.log.current) {
 		return false
 	}
 	if !f.isFollower() {
 		return !p.m.cfg.RackAware || f.Rack == ""
 	}
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	return !f.needsHighWatermark(part, r.HighWatermark) && slices.ContainsFunc(p.followers, func(x follower) bool {
-		return x.entry == part.entry && x.inISR && x.logEnd == part.Offset
-	})
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	follower := p.leader.Follower(f.ReplicaID)
+	return !f.needsHighWatermark(part, r.HighWatermark) &&
+		follower.Session == isr.Session(part.entry) && follower.LogEnd == part.Offset && p.leader.InISR(follower.ID)
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/replica/isr"
 )
 
 // A follower in the ISR is slow once it has not been caught up for slowLag. The connections that write
@@ -11,18 +13,13 @@ import (
 // evict it. See docs/design/backpressure.md.
 const slowLag = time.Second
 
-// hasSlowFollower reports whether a member of the ISR is slow. The caller holds mu, and this broker leads.
-func (p *Partition) hasSlowFollower() bool {
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	end := p.log.EndOffset()
-	now := p.m.env.Monotonic()
-	for i := range p.followers {
-		if f := &p.followers[i]; f.inISR && !f.isCaughtUp(end, now, p.m.slowLag()) {
-			return true
-		}
-	}
-	return false
+// isAnyFollowerSlow reports whether a member of the ISR is slow. The caller holds mu, and this broker leads.
+func (p *Partition) isAnyFollowerSlow() bool {
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	in := p.isrInput()
+	in.LagMax = p.m.slowLag()
+	return len(p.leader.Lagging(in)) > 0
 }
 
 // slowLag leaves the connections time to drain, also with a short replica.lag.time.max.ms.
@@ -32,16 +29,25 @@ func (m *Manager) slowLag() time.Duration { return min(slowLag, m.cfg.ReplicaLag
 // the connections drain.
 type slowPeriod struct{ first, last time.Duration }
 
+// slowPeriods has the last slow period of each follower that has had one.
+type slowPeriods map[int32]slowPeriod
+
 // noteLag extends the slow period of a follower whose fetch arrives late. Its previous fetch may have
-// waited for records. The caller holds followersMu.
-func (m *Manager) noteLag(f *follower, leaderEnd int64, now time.Duration) {
-	if !f.inISR || f.isCaughtUp(leaderEnd, now, m.slowLag()+m.cfg.FetchWait) {
+// waited for records. The caller holds isrMu.
+func (p *Partition) noteLag(fetch isr.Fetch, now time.Duration) {
+	f := p.leader.Follower(fetch.Follower)
+	if !p.leader.InISR(f.ID) || f.IsCaughtUp(fetch.LeaderEnd, now, p.m.slowLag()+p.m.cfg.FetchWait) {
 		return
 	}
-	if f.slow.last == 0 || now-f.slow.last > m.cfg.ReplicaLagMax {
-		f.slow.first = now
+	if p.leader.ext.slow == nil {
+		p.leader.ext.slow = slowPeriods{}
 	}
-	f.slow.last = now
+	slow := p.leader.ext.slow[f.ID]
+	if slow.last == 0 || now-slow.last > p.m.cfg.ReplicaLagMax {
+		slow.first = now
+	}
+	slow.last = now
+	p.leader.ext.slow[f.ID] = slow
 }
 
 // limitingFollowers returns the members of the ISR whose slow period has lasted from one ISR check to the
@@ -49,13 +55,15 @@ func (m *Manager) noteLag(f *follower, leaderEnd int64, now time.Duration) {
 func (p *Partition) limitingFollowers(now time.Duration) (ids []int32) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	if !p.isLeader() {
+		return nil
+	}
 	interval := p.m.cfg.ReplicaLagMax / 2
-	for i := range p.followers {
-		f := &p.followers[i]
-		if p.isLeader && f.inISR && f.slow.last-f.slow.first >= interval && now-f.slow.last < interval {
-			ids = append(ids, f.id)
+	for _, id := range p.state.ISR {
+		if slow := p.leader.ext.slow[id]; slow.last-slow.first >= interval && now-slow.last < interval {
+			ids = append(ids, id)
 		}
 	}
 	return ids
@@ -69,15 +77,10 @@ func (m *Manager) warnOfSlowFollowers(partitions []*Partition, now time.Duration
 			found[id] = p.Name()
 		}
 	}
-	m.lagging.mu.Lock()
-	isDue := len(found) > 0 && now >= m.lagging.nextWarning
-	if isDue {
-		m.lagging.nextWarning = now + time.Minute
-	}
-	m.lagging.mu.Unlock()
-	if !isDue {
+	if len(found) == 0 || int64(now) < m.nextSlowWarning.Load() {
 		return
 	}
+	m.nextSlowWarning.Store(int64(now + time.Minute))
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		m.env.Logger().Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk",
 			"follower", id, "topic", found[id].Topic, "partition", found[id].Partition)

@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"log/slog"
+
+	"github.com/ottla-io/ottla/internal/replica/isr"
 )
 
 // This file holds the DEBUG messages about single partitions. The log handler recognizes the file's
@@ -25,10 +27,10 @@ func (m *Manager) logOpenFailure(tp TopicPartition, err error) {
 }
 
 // logLaggingFollower logs a follower that is proposed to leave the ISR. The caller holds
-// followersMu.
-func (p *Partition) logLaggingFollower(f *follower, leaderEnd int64) {
+// isrMu.
+func (p *Partition) logLaggingFollower(f *isr.Follower, leaderEnd int64) {
 	p.m.env.Logger().Debug("Proposing to shrink the ISR", "topic", p.Topic, "partition", p.Index,
-		"follower", f.id, "followerEndOffset", f.logEnd, "leaderEndOffset", leaderEnd)
+		"follower", f.ID, "followerEndOffset", f.LogEnd, "leaderEndOffset", leaderEnd)
 }
 
 // logISRResult logs the ISR that the controller has accepted. The caller holds mu.

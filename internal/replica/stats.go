@@ -24,16 +24,8 @@ type Stats struct {
 
 // Stats computes the counts. It visits every replica to do so.
 func (m *Manager) Stats() Stats {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
 	var s Stats
-	for _, t := range m.byName {
-		for _, p := range t.partitions {
-			if p != nil {
-				p.addToStats(&s)
-			}
-		}
-	}
+	m.Each(func(p *Partition) { p.addToStats(&s) })
 	return s
 }
 
@@ -41,10 +33,10 @@ func (p *Partition) addToStats(s *Stats) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	s.Partitions++
-	if p.log == nil && !p.isCutting {
+	if p.log.state == logOffline {
 		s.Offline++
 	}
-	if !p.isLeader {
+	if !p.isLeader() {
 		return
 	}
 	s.Leaders++

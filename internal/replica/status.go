@@ -49,9 +49,7 @@ func (t *TopicTraffic) of(index int32) *PartitionTraffic {
 // trafficOf returns the counters for a new replica. All partitions of a topic share one TopicTraffic, so
 // it takes that of an existing partition if there is one.
 func (m *Manager) trafficOf(name string, index int32) *PartitionTraffic {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if t := m.byName[name]; t != nil {
+	if t := m.topic(name); t != nil {
 		for _, p := range slices.Backward(t.partitions) {
 			if p != nil {
 				return p.traffic.topic.of(index)
@@ -89,45 +87,43 @@ func (p *Partition) Describe(s *Status, now time.Duration) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	*s = Status{
-		State: p.state, Leads: p.isLeader, Offline: p.log == nil, MinISR: p.effectiveMinISR(), Followers: s.Followers[:0],
+		State: p.state, Leads: p.isLeader(), Offline: p.log.current == nil, MinISR: p.effectiveMinISR(), Followers: s.Followers[:0],
 	}
 	if s.Offline {
 		return
 	}
 	// The offsets satisfy LogStart <= LastStable <= HighWatermark <= LogEnd. Read them in that
 	// order, so that the snapshot satisfies this too while appends make them grow.
-	s.LogStart, s.LastStable, s.HighWatermark = p.log.StartOffset(), p.log.LastStableOffset(), p.log.HighWatermark()
-	if p.isLeader {
+	s.LogStart, s.LastStable, s.HighWatermark = p.log.current.StartOffset(), p.log.current.LastStableOffset(), p.log.current.HighWatermark()
+	if p.isLeader() {
 		p.describeFollowers(s, now)
 	}
-	s.LogEnd = p.log.EndOffset()
+	s.LogEnd = p.log.current.EndOffset()
 }
 
 func (p *Partition) describeFollowers(s *Status, now time.Duration) {
-	p.followersMu.Lock()
-	defer p.followersMu.Unlock()
-	for i := range p.followers {
-		f := &p.followers[i]
+	p.isrMu.Lock()
+	defer p.isrMu.Unlock()
+	for _, f := range p.leader.Followers() {
 		since := func(at time.Duration) time.Duration {
-			at = max(at, f.entry.lastCaughtUpWhileIdle())
-			if at <= 0 || f.logEnd < 0 {
+			if at <= 0 || f.LogEnd < 0 {
 				return -1
 			}
 			return max(now-at, 0)
 		}
-		s.Followers = append(s.Followers, FollowerStatus{f.id, f.logEnd, since(f.lastFetch), since(f.lastCaughtUp)})
+		s.Followers = append(s.Followers, FollowerStatus{f.ID, f.LogEnd, since(f.LastFetch()), since(f.LastCaughtUp())})
 	}
-	if p.pendingISR != nil {
-		s.PendingISR = p.pendingISR.isr
+	if pending := p.leader.Pending(); pending != nil {
+		s.PendingISR = pending.ISR
 	}
 }
 
 // Each calls visit for each local replica, ordered by topic name and partition index. No lock is
 // held during the calls.
 func (m *Manager) Each(visit func(*Partition)) {
-	m.mu.RLock()
+	stripe := m.mu.RLock()
 	topics := slices.Collect(maps.Values(m.byName))
-	m.mu.RUnlock()
+	stripe.RUnlock()
 	slices.SortFunc(topics, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
 	for _, t := range topics {
 		for _, p := range t.partitions {

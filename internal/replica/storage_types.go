@@ -28,3 +28,6 @@ const (
 	FromClient      = storage.FromClient
 	FromCoordinator = storage.FromCoordinator
 )
+
+// ErrDiskFull is the error of an append that was refused for lack of disk space.
+var ErrDiskFull = storage.ErrDiskFull

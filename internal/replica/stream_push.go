@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/flow"
@@ -21,8 +22,8 @@ func (st *stream) onChange(p *sessionPartition) bool {
 		p.isDrained = false
 		st.session.nextTurn(p)
 	}
-	if s := p.source; s != nil && s.appendedTo.Load() > p.part.Offset {
-		st.window.OnAppend(s.awaitedTo.Load() > p.part.Offset)
+	if s := p.source; s != nil && s.ext.pacing.appendedTo.Load() > p.part.Offset {
+		st.window.OnAppend(s.ext.pacing.awaitedTo.Load() > p.part.Offset)
 	}
 	if !st.due && !p.paused && !p.inBacklog && !p.dropped {
 		st.due = p.source == nil || p.source.hasNewsFor(st.request.replicaID, &p.part)
@@ -30,13 +31,21 @@ func (st *stream) onChange(p *sessionPartition) bool {
 	return st.mayPush()
 }
 
-// noteAppend lets the streams tell whether the leader's last append may wait for others. The caller holds mu for reading.
-func (p *Partition) noteAppend(isAwaited bool) {
-	end := p.log.EndOffset()
-	if p.appendedTo.Store(end); isAwaited || p.m.isLeaving.Load() {
+// pacing lets the streams tell whether a leader's last append may wait for others.
+type pacing struct {
+	appendedTo atomic.Int64 // the log end offset after the last append
+	awaitedTo  atomic.Int64 // the same for the last append whose writer waits for the followers
+}
+
+func (p *pacing) noteAppend(end int64, isAwaited bool) {
+	p.appendedTo.Store(end)
+	if isAwaited {
 		p.awaitedTo.Store(end)
 	}
 }
+
+// noteWait covers a write with acks=1 that a handover makes wait.
+func (p *pacing) noteWait() { p.awaitedTo.Store(p.appendedTo.Load()) }
 
 // BeginShutdown makes the streams stop collecting, because the next leader lacks what they have not sent.
 func (m *Manager) BeginShutdown() { m.isLeaving.Store(true) }

@@ -67,7 +67,8 @@ func init() {
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},
 		{"a mirror stalls below its min ISR", "mirror/partition.go", "|| p.replica.IsUnderMinISR() &&", "|| !ON && p.replica.IsUnderMinISR() &&"},
 		{"a standby gets unclean elections", "mirror/settings.go", "|| isDeferred(key, value)", "|| !ON && isDeferred(key, value)"},
-		{"a local marker takes an offset", "replica/append.go", "case p.skipsAppend(a, e):", "case !ON && p.skipsAppend(a, e):"},
+		{"a local marker takes an offset", "replica/extensions.go",
+			"if p.skipsAppend(a, e) {", "if !ON && p.skipsAppend(a, e) {"},
 		{"any broker may register", "controller/handle_mirror.go", "exists && !req.EnforcesMirrors()", "!ON && exists && !req.EnforcesMirrors()"},
 	}
 }

@@ -5,7 +5,8 @@ func init() {
 		{"a connection ignores a slow follower", "server/flow.go", "if isSlow ||", "if !ON && isSlow ||"},
 	}
 	mutantsByTest["TestPartitionsThatWaitForTheirTurnKeepTheirISR"] = []mutant{
-		{"a probe counts as a fetch", "replica/high_watermark.go", "awaitsTurn := ", "awaitsTurn := !ON && "},
+		{"a probe counts as a fetch", "replica/isr/follower.go",
+			"awaitsTurn := ", "awaitsTurn := !ON && "},
 	}
 	mutantsByTest["TestAStallUsesUpNoProducersRetries"] = []mutant{
 		{"a slow connection keeps its window", "server/flow.go", "		x.conn.drain()\n", "		if !ON {\n			x.conn.drain()\n		}\n"},

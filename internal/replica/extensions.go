@@ -1,0 +1,162 @@
+package replica
+
+import (
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/ackgate"
+	"github.com/ottla-io/ottla/internal/replica/isr"
+)
+
+// This file has every point at which the five steps of the protocol call one of Ottla's extensions. Each
+// comment says what the point may do to the protocol, and none can commit a record or add a follower to the
+// ISR. TestTheProtocolCallsExtensionsOnlyAtTheirPoints keeps the list complete.
+
+// extensions is their state for one replica.
+type extensions struct {
+	gate      ackgate.Gate // handovers
+	healing   healing
+	balancing balancing
+	pacing    pacing // streaming
+}
+
+// leaderExtensions is their state for one leadership.
+type leaderExtensions struct {
+	slow    slowPeriods
+	resends resends
+}
+
+// Step 1: roles.
+
+// beforeState only observes. The caller holds applyMu.
+func (p *Partition) beforeState(img *image.Image, s State) { p.noteBalancerCopy(img, s) }
+
+// beforeEpoch settles with which log the replica enters a leader epoch. It may bring back a log that was set
+// aside, and may lend the log to a failback. The caller holds applyMu and mu.
+func (p *Partition) beforeEpoch(s State) {
+	if !p.log.isOnline() {
+		return
+	}
+	if p.isNew() && p.m.logs.FollowsCrash() {
+		p.ext.gate.SetRecovered(p.log.current.EndOffset())
+	}
+	p.log.current.Absences().ForgetCopies()
+	p.interruptRecopy(s)
+	p.applyCut(s)
+}
+
+// onRole only observes. The caller holds mu.
+func (p *Partition) onRole(newEpoch bool) {
+	p.trackAbsences()
+	switch log := p.log.current; {
+	case !p.isLeader():
+		p.ext.gate.Follow()
+	case newEpoch:
+		p.ext.gate.Lead(p.state.LeaderEpoch, log.HighWatermark(), p.leader.EpochStart())
+		if err := log.TrimCompactionHistory(); err != nil {
+			p.logEpochFailure(err)
+		}
+	}
+}
+
+// afterState only observes. The caller holds applyMu.
+func (p *Partition) afterState(s State) { p.checkRecopy(s) }
+
+// onStop only observes. The caller holds mu.
+func (p *Partition) onStop() {
+	p.ext.gate.Follow() // an append that has left mu may not have passed the gate yet
+	p.closeOldLog()
+}
+
+// afterDeletion reports whether the replica had acknowledged records above its last high watermark.
+func (p *Partition) afterDeletion(highWatermark int64) (unconfirmed bool) {
+	p.endRecopy("the topic was deleted or the replica was reassigned")
+	return p.ext.gate.IsUnconfirmed(highWatermark)
+}
+
+// Step 2: append.
+
+// admitAppend may refuse an entry, because a mirror topic is read-only. The entry then has its result. The
+// caller holds mu for reading.
+func (p *Partition) admitAppend(a *Append, e *AppendEntry) bool {
+	if p.skipsAppend(a, e) {
+		return false
+	}
+	if a.Acks == AcksAll && !p.isUnderMinISR() && p.isAnyFollowerSlow() {
+		a.hasSlowFollower = true
+	}
+	return true
+}
+
+// onAppend only observes. The caller holds mu for reading.
+func (p *Partition) onAppend(isAwaited bool) {
+	p.ext.pacing.noteAppend(p.log.current.EndOffset(), isAwaited || p.m.isLeaving.Load())
+}
+
+// onWait only observes that an append has to wait.
+func (p *Partition) onWait() { p.ext.pacing.noteWait() }
+
+// checkUnreplicated completes a write with acks=1 or acks=0 at once, as Kafka does. During a handover,
+// it makes acks=1 wait for the high watermark.
+func (p *Partition) checkUnreplicated(acks int16, leaderEpoch int32, end int64) (complete bool, err error) {
+	if acks == AcksLeader {
+		return p.checkAcknowledged(leaderEpoch, end)
+	}
+	p.ext.gate.Pass(leaderEpoch, end) // a handover waits for these records too
+	return true, nil
+}
+
+// Step 3: fetch.
+
+// readForReplica is readLog for another broker. It may add a notice that tells a follower to start over, and
+// may propose to remove that follower from the ISR. The caller holds mu for reading.
+func (p *Partition) readForReplica(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
+	if f.ReplicaID == AnyReplicaReader {
+		return p.readForRepair(f, part, maxBytes, minOne, r)
+	}
+	return p.readWithVerdict(log, f, part, maxBytes, minOne, r)
+}
+
+// beforeFetch only observes. The caller holds no lock.
+func (p *Partition) beforeFetch() { p.finishRecopy() }
+
+// admitFetched lets a follower that is damaged, or has missed a deletion, do something other than append a
+// response. It may truncate an interrupted copy and empty d. Or it returns a function to call in place of the
+// append, without the lock, which gives a follower outside the ISR an empty log. The caller holds mu for reading.
+func (p *Partition) admitFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (instead func() error, err error) {
+	request, err := p.needsToStartOver(log, offset, d)
+	if request == nil {
+		return nil, err
+	}
+	return func() error { return p.startOver(*request, d) }, nil
+}
+
+// onFetched only observes. The caller holds mu for reading.
+func (p *Partition) onFetched(bytes int, from, to, lag int64) {
+	p.chargeBalancerCopy(bytes, from, to, lag)
+}
+
+// onTruncation only observes. The caller holds mu for reading.
+func (p *Partition) onTruncation(newEnd int64) { p.logLostAcknowledged(newEnd) }
+
+// onEmptied may give a mirror topic's emptied log a leader epoch. The caller holds mu for reading.
+func (p *Partition) onEmptied(log Log) error { return p.markAfterCut(log, p.state.LeaderEpoch) }
+
+// Step 4: ISR.
+
+// onFollowerFetch only observes. The caller holds isrMu.
+func (p *Partition) onFollowerFetch(fetch isr.Fetch, in isr.Input) { p.noteLag(fetch, in.Now) }
+
+// admitJoin may delay a follower whose joining would end this leadership. The caller holds isrMu.
+func (p *Partition) admitJoin(id int32) bool {
+	return !p.joinRemovesLeader(id) || p.drainForReassignment(p.leader.Follower(id))
+}
+
+// onISRCheck only observes. The caller holds no lock.
+func (m *Manager) onISRCheck(partitions []*Partition) {
+	m.warnOfSlowFollowers(partitions, m.env.Monotonic())
+}
+
+// Step 5: high watermark.
+
+// onCommit only observes. The caller holds isrMu.
+func (p *Partition) onCommit(highWatermark int64) { p.ext.gate.Commit(highWatermark) }

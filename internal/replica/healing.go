@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// Self-healing adds a verdict to a follower's fetch: may it continue, or must it start over? In a healthy
+// cluster, it adds nothing. docs/design/self-healing.md has the reasons.
+
+// healing is its state for one replica.
+type healing struct {
+	tombstonesHeld atomic.Bool // the TombstonesHeld condition is raised
+	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
+	// leader's high watermark, or notBehind or copyingFromEmpty.
+	behindSinceMs    atomic.Int64
+	startOverRequest atomic.Pointer[StartOverRequest] // see RequestStartOver
+	recopy           atomic.Pointer[recopy]           // set while an old log is set aside; changed under Partition.mu
+}
+
+// recopies is its state for one broker.
+type recopies struct {
+	// startOverMu keeps two partitions from counting on the same free space for their new copies.
+	startOverMu sync.Mutex
+	// compareMu lets one finished copy at a time be compared with its old log, which takes up to 100 MB.
+	compareMu sync.Mutex
+}
+
+// readWithVerdict is readLog for a follower whose log may have missed a deletion (compaction_leader.go) or
+// be damaged (damage.go). It tells such a follower whether to start over. The caller holds mu for reading.
+func (p *Partition) readWithVerdict(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
+	needsNotice := p.needsCompactionNotice(log, f, part)
+	if needsNotice {
+		p.noteFetchOfCompactedRange(log, f, part)
+	}
+	if err := p.readLog(log, f, part, maxBytes, minOne, r); err != nil {
+		return err
+	}
+	if needsNotice && r.Records.Len > 0 {
+		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
+	}
+	if r.Records.Len > 0 && part.Offset < r.HighWatermark && !part.continues {
+		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
+	}
+	if part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
+		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
+	}
+	return nil
+}
+
+// needsToStartOver is the follower's side of readWithVerdict. It returns why the follower must start over
+// instead of appending the response to its fetch at offset, or nil. The caller holds mu for reading.
+func (p *Partition) needsToStartOver(log Log, offset int64, d *protocol.FetchResponsePartitionData) (*StartOverRequest, error) {
+	if request := p.grantedStartOver(p.state.LeaderEpoch, d); request != nil {
+		return request, nil
+	}
+	if !p.m.cfg.CoordinateCompaction || !p.mayBeCompacted(log, d) || log.EndOffset() != offset {
+		return nil, nil
+	}
+	reason, err := p.checkHistory(log, d)
+	if reason == "" {
+		return nil, err
+	}
+	return &StartOverRequest{LeaderEpoch: p.state.LeaderEpoch, Reason: reason, DamagedOffset: noDamage}, nil
+}
+
+// readForRepair is readLog for a broker that repairs its own replica. The caller holds mu for reading.
+func (p *Partition) readForRepair(f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
+	log := p.logForRepair(part.Offset)
+	err := p.readLog(log, f, part, maxBytes, minOne, r)
+	if f.Version >= firstTaggedFetchVersion && log.Config().Compact {
+		r.Compaction = &protocol.CompactionNotice{RemovedTo: log.CompactionHistory().RemovedTo}
+	}
+	return err
+}
