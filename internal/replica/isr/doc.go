@@ -20,7 +20,7 @@
 //     has restarted since, and so may have lost records (KIP-903).
 //  4. The high watermark stands still below min.insync.replicas, so the ELR misses no commit (KIP-966).
 //  5. A position counts only if the follower's log agrees with the leader's up to there. The caller checks
-//     that with package divergence (KIP-101).
+//     that with package divergence (KIP-101). The position lapses once another broker may have led.
 //
 // invariants.go checks what one Tracker can know. The explorer in this package's tests checks the claim
 // itself, in every history up to a bound; docs/design/replication.md has its assumptions.

@@ -55,6 +55,10 @@ func (t *Tracker) Apply(s State, in Input) {
 	defer t.checkInvariants()
 	before := t.state
 	isFirst := before.Replicas == nil
+	if s.LeaderEpoch > before.LeaderEpoch+1 {
+		// One delta can skip epochs. Another broker may have led in them, and the followers may have truncated.
+		t.followers = nil
+	}
 	t.state = s
 	t.matchFollowersToReplicas()
 	if s.PartitionEpoch > before.PartitionEpoch {
