@@ -2,7 +2,9 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,8 +37,13 @@ type testManager struct {
 
 // newTestManager returns the manager of node 1, with its logs in dir.
 func newTestManager(t testing.TB, e env.Env, dir string, run func(done func() bool)) *testManager {
+	return newTestManagerOf(t, 1, e, dir, run)
+}
+
+func newTestManagerOf(t testing.TB, id int32, e env.Env, dir string, run func(done func() bool)) *testManager {
 	t.Helper()
-	entries, errs := config.ParseProperties("server.properties", []byte(testProperties))
+	properties := strings.Replace(testProperties, "node.id=1", fmt.Sprint("node.id=", id), 1)
+	entries, errs := config.ParseProperties("server.properties", []byte(properties))
 	if len(errs) > 0 {
 		t.Fatal(errs)
 	}
@@ -48,7 +55,7 @@ func newTestManager(t testing.TB, e env.Env, dir string, run func(done func() bo
 		t.Fatal(err)
 	}
 	o := logdir.ManagerOptionsFrom(cfg)
-	o.Directories = []logdir.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, 1}}}
+	o.Directories = []logdir.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, byte(id)}}}
 	o.Settings = func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: cfg}} }
 	m := &testManager{t: t, img: image.Empty}
 	o.OnOffline = func(_ uuid.UUID, logs, futures []TopicPartition, _ error) { m.Offline(logs, futures) }

@@ -183,27 +183,6 @@ func (s *partitionState) normalize() {
 	}
 }
 
-// key packs a state into 3 bits for each number and 1 for each flag.
-func (s *partitionState) key() (k [2]uint64) {
-	add := func(word int, values ...int8) {
-		for _, v := range values {
-			k[word] = k[word]<<3 | uint64(v)
-		}
-	}
-	for _, r := range s.replicas {
-		add(0, r.records[:]...)
-		add(0, r.start, r.highWatermark, r.emptyEpoch)
-	}
-	add(1, s.committed[:]...)
-	add(1, s.epoch)
-	for _, flag := range [...]bool{s.hasLeader, s.inherited, s.leaderIntact, s.unclean} {
-		if k[1] <<= 1; flag {
-			k[1]++
-		}
-	}
-	return k
-}
-
 func (s partitionState) String() string {
 	text := fmt.Sprintf("epoch %d, committed %v", s.epoch, s.committed[:s.committed.end()])
 	for _, r := range s.replicas {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ottla-io/ottla/test/explore"
 )
 
 // A promise says in which states an election must keep something, and whether a winner does.
@@ -50,40 +52,23 @@ func decide(c Comparison) int {
 // assignments are the orders in which a comparison may get the replicas.
 var assignments = [][3]int32{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 
-// explore visits all states within the bound, shortest histories first, and holds an election in each
+// exploreElections visits all states within the bound, shortest histories first, and holds an election in each
 // one that has no leader. It returns the first history that breaks each promise.
-func explore(b bound, choose chooser) (states int, broken map[string]string) {
-	type node struct {
-		state  partitionState
-		parent int32
+func exploreElections(b bound, choose chooser) (states int, broken map[string]string) {
+	search := explore.Search[partitionState, step]{
+		Successors: func(s partitionState, visit func(step, partitionState)) { s.successors(b, visit) },
 	}
-	first := partitionState{}
-	first.elect(0)
-	nodes, seen := []node{{first, -1}}, map[[2]uint64]struct{}{first.key(): {}}
+	search.First.elect(0)
 	history := func(i int) string {
 		var lines []string
-		for n := nodes[i]; n.parent >= 0; n = nodes[n.parent] {
-			var taken step
-			nodes[n.parent].state.successors(b, func(st step, next partitionState) {
-				if next == n.state {
-					taken = st
-				}
-			})
-			lines = append(lines, fmt.Sprintf("replica %d %-26s %v", taken.replica, taken.what, n.state))
+		for taken, state := range search.History(i) {
+			lines = append(lines, fmt.Sprintf("replica %d %-26s %v", taken.replica, taken.what, state))
 		}
-		slices.Reverse(lines)
 		return strings.Join(lines, "\n")
 	}
 	broken = map[string]string{}
 	winners := map[[3]modelReplica]uint8{} // a bit for each replica that wins in some assignment
-	for i := 0; i < len(nodes); i++ {
-		s := nodes[i].state
-		s.successors(b, func(_ step, next partitionState) {
-			before := len(seen)
-			if seen[next.key()] = struct{}{}; len(seen) > before {
-				nodes = append(nodes, node{next, int32(i)})
-			}
-		})
+	for i, s := range search.States {
 		if s.hasLeader {
 			continue
 		}
@@ -98,7 +83,7 @@ func explore(b bound, choose chooser) (states int, broken map[string]string) {
 			}
 		}
 	}
-	return len(nodes), broken
+	return search.Len(), broken
 }
 
 func possibleWinners(s *partitionState, choose chooser) (bits uint8) {
@@ -127,7 +112,7 @@ func TestAllHistories(t *testing.T) {
 		bounds = []bound{b}
 	}
 	for _, b := range bounds {
-		states, broken := explore(b, decide)
+		states, broken := exploreElections(b, decide)
 		t.Logf("%d offsets and %d leader epochs: %d states", b.offsets, b.epochs, states)
 		for name, history := range broken {
 			t.Errorf("broken: %s. Replica 0 is the latest leader.\n%s", name, history)
@@ -168,7 +153,7 @@ func TestTheHistoriesFindPlantedFaults(t *testing.T) {
 		"a stale high watermark hides a commit":  {bound{1, 3}, byLastRecord, asSafeAsKafka},
 		"the last leader wins whatever it keeps": {bound{1, 1}, func(Comparison) int { return 0 }, oneCopySuffices},
 	} {
-		_, broken := explore(c.bound, c.choose)
+		_, broken := exploreElections(c.bound, c.choose)
 		if broken[c.breaks.name] == "" {
 			t.Errorf("%s: no history breaks %q", name, c.breaks.name)
 		}

@@ -1,0 +1,319 @@
+package isr
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/replica/divergence"
+)
+
+// This file has the states and the steps of one partition on three brokers. The decisions are the product's:
+// Tracker, package divergence, the leader epoch cache and the controller. Only the logs and the network are models.
+//
+// A fetch and its response are one step, unless the response is lost. That leaves out no history: a response
+// changes only the follower, which drops it if anything else has changed it meanwhile. A request that the follower
+// has given up is different, because it still changes the leader. It is world.late.
+//
+// A follower's high watermark is checked when it arrives, and then forgotten. That is the worst case, which a
+// restart from an old checkpoint can cause: a lower high watermark only lets a later leader admit more followers.
+
+const brokers = 3
+
+type world struct {
+	latest *version // the controller's metadata
+	nodes  [brokers]node
+	logs   [brokers]modelLog
+	late   modelFetch // still on its way, unless it is zero
+
+	// committed is the longest log that has been below a high watermark. Each acknowledged acks=all record,
+	// and each record that a consumer could read, is part of it.
+	committed            records
+	appends, lateFetches int8
+}
+
+type node struct {
+	metadata *version // latest, or one of its ancestors
+	tracker  *Tracker // nil unless the broker leads
+	proposal *proposal
+	response *response // nil while the proposal is on its way
+}
+
+func (w *world) node(id int32) *node    { return &w.nodes[id-1] }
+func (w *world) log(id int32) *modelLog { return &w.logs[id-1] }
+
+// broken returns the invariant that a state breaks, or "".
+func (w *world) broken() string {
+	for id := int32(1); id <= brokers; id++ {
+		log := w.log(id)
+		if !w.committed.contains(log.prefix(log.highWatermark)) {
+			return fmt.Sprintf("consumers read two values at one offset: %v, and those of broker %d", w.committed, id)
+		}
+		isElectable := slices.Contains(w.latest.state.ISR, id) || slices.Contains(w.latest.state.ELR, id)
+		if isElectable && !log.contains(w.committed) {
+			return fmt.Sprintf("broker %d can be elected, but lacks a committed record of %v", id, w.committed)
+		}
+	}
+	return ""
+}
+
+func (w world) String() (text string) {
+	for i, log := range w.logs {
+		text += fmt.Sprintf("%d: %-5v hw %d   ", i+1, log.records, log.highWatermark)
+	}
+	return text + w.latest.String()
+}
+
+type step struct {
+	broker int32
+	what   string
+}
+
+// stepper finds the successors of one state. Each step changes its world, and ends with emit.
+type stepper struct {
+	bound
+	world
+	from  world
+	visit func(step, world)
+}
+
+func (s *stepper) successors(from world, visit func(step, world)) {
+	s.from = from
+	s.world = from
+	s.visit = visit
+	for id := int32(1); id <= brokers; id++ {
+		if s.node(id).tracker != nil {
+			s.lead(id)
+		} else {
+			s.follow(id)
+		}
+		s.carryProposal(id)
+		s.learn(id)
+		if s.mayChange() {
+			s.fail(id)
+		}
+	}
+	if late := s.late; late != (modelFetch{}) {
+		for _, mayJoin := range s.joinChoices() {
+			s.late = modelFetch{}
+			s.serve(late, mayJoin)
+			s.emit(int32(late.leader), "gets the late fetch")
+		}
+	}
+}
+
+// mayChange reports whether the bound allows another change of the metadata, or a proposal of one.
+func (s *stepper) mayChange() bool { return s.from.latest.depth < s.changes }
+
+func (s *stepper) joinChoices() []bool {
+	if s.mayChange() {
+		return []bool{true, false}
+	}
+	return []bool{false}
+}
+
+// emit visits the world if it is within the bound, and resets it for the next step.
+func (s *stepper) emit(id int32, what string) {
+	v := s.latest
+	if s.world != s.from && v.depth <= s.changes && int(v.state.LeaderEpoch) < s.epochs && !v.isUnclean {
+		for i := range s.logs {
+			if log := &s.logs[i]; log.highWatermark > s.committed.end && log.contains(s.committed) {
+				s.committed = log.prefix(log.highWatermark)
+			}
+		}
+		s.dropDeadMessages()
+		s.visit(step{id, what}, s.world)
+	}
+	s.world = s.from
+}
+
+// dropDeadMessages forgets the messages that can no longer change anything.
+func (s *stepper) dropDeadMessages() {
+	if s.late.leader != 0 && s.node(int32(s.late.leader)).metadata.state.LeaderEpoch > int32(s.late.leaderEpoch) {
+		s.late = modelFetch{}
+	}
+	for i := range s.nodes {
+		if n := &s.nodes[i]; n.proposal != nil && s.hasDeadProposal(int32(i+1)) {
+			n.proposal = nil
+			n.response = nil
+		}
+	}
+}
+
+// hasDeadProposal reports whether the controller has decided a broker's proposal or refuses it for good, and the
+// broker ignores that response.
+func (s *stepper) hasDeadProposal(id int32) bool {
+	n := s.node(id)
+	response := n.response
+	if response == nil {
+		response = s.latest.decide(n.proposal).response
+		if !response.isFinal {
+			return false
+		}
+	}
+	return n.tracker == nil || n.tracker.Pending() == nil || react(event{tracker: n.tracker, response: response}) == reaction{tracker: n.tracker}
+}
+
+func (s *stepper) eventOf(id int32, e event) event {
+	e.tracker = s.node(id).tracker
+	e.brokers = s.node(id).metadata.brokers
+	e.highWatermark = s.log(id).highWatermark
+	e.logEnd = s.log(id).end
+	e.minISR = int8(s.minISR)
+	return e
+}
+
+// tell gives a leader's Tracker an event, and sends what it proposes.
+func (s *stepper) tell(id int32, e event) reaction {
+	r := react(s.eventOf(id, e))
+	n := s.node(id)
+	n.tracker = r.tracker
+	if r.proposal != nil {
+		n.proposal = r.proposal
+		n.response = nil
+	}
+	return r
+}
+
+func (s *stepper) lead(id int32) {
+	if int(s.appends) < s.records {
+		s.appends++
+		s.log(id).append(int8(s.node(id).tracker.state.LeaderEpoch))
+		s.emit(id, "appends")
+	}
+	s.log(id).highWatermark = committable(s.eventOf(id, event{}))
+	s.emit(id, "commits")
+	for removed := int8(2); removed < 2<<brokers; removed += 2 {
+		if removed&(1<<id) == 0 && s.mayChange() {
+			s.tell(id, event{removed: removed})
+			s.emit(id, "proposes to shrink the ISR")
+		}
+	}
+}
+
+// follow is replica/follower.go.
+func (s *stepper) follow(id int32) {
+	known := s.node(id).metadata
+	if known.state.Leader < 0 {
+		return
+	}
+	log := s.log(id)
+	fetch := modelFetch{int8(id), known.brokers[id].epoch, int8(known.state.Leader), int8(known.state.LeaderEpoch), log.end, int8(log.LatestEpoch())}
+	if int(s.lateFetches) < s.maxLateFetches && s.late == (modelFetch{}) {
+		s.lateFetches++
+		s.late = fetch
+		s.emit(id, "gives up a fetch, which is late")
+	}
+	for _, mayJoin := range s.joinChoices() {
+		point, diverges, isServed := s.serve(fetch, mayJoin)
+		if !isServed {
+			return
+		}
+		if diverges {
+			log.truncate(int8(divergence.TruncationOffset(log, point)))
+			s.emit(id, "fetches, and truncates")
+			return
+		}
+		served := s.world
+		leader := s.log(known.state.Leader)
+		for end := fetch.offset; end <= leader.end; end++ {
+			for log.end < end {
+				log.append(leader.epochs[log.end])
+			}
+			if readable := log.prefix(leader.highWatermark); !s.committed.contains(readable) {
+				log.highWatermark = readable.end // for world.broken
+			}
+			s.emit(id, "fetches")
+			s.world = served
+		}
+		s.emit(id, "fetches, and the response is lost")
+	}
+}
+
+// serve is replica/fetch_partition.go.
+func (s *stepper) serve(fetch modelFetch, mayJoin bool) (point divergence.Point, diverges, isServed bool) {
+	id := int32(fetch.leader)
+	if t := s.node(id).tracker; t == nil || t.state.LeaderEpoch != int32(fetch.leaderEpoch) {
+		return point, false, false
+	}
+	point, diverges, err := divergence.Check(s.log(id), int64(fetch.offset), int32(fetch.lastEpoch))
+	if err != nil {
+		panic(fmt.Sprintf("%v without a deletion: %v", err, s.world))
+	}
+	if diverges {
+		return point, true, true
+	}
+	r := s.tell(id, event{fetch: fetch, mayJoin: mayJoin})
+	return point, false, !r.isRefused
+}
+
+// carryProposal takes a proposal to the controller, or its response back. If the response is lost, the same
+// proposal is on its way again.
+func (s *stepper) carryProposal(id int32) {
+	switch n := s.node(id); {
+	case n.response != nil:
+		response := n.response
+		n.proposal = nil
+		n.response = nil
+		s.tell(id, event{response: response})
+		s.emit(id, "gets the controller's response")
+	case n.proposal != nil:
+		d := s.latest.decide(n.proposal)
+		s.latest = d.after
+		n.response = d.response
+		s.emit(id, "has its proposal decided")
+		s.latest = d.after
+		s.emit(id, "has its proposal decided, and the response is lost")
+	}
+}
+
+// learn lets a broker apply any later metadata, as one delta. Only a new leader epoch matters to a follower.
+func (s *stepper) learn(id int32) {
+	for v := s.latest; v != s.node(id).metadata; v = v.parent {
+		if v.state.Leader == id || v.state.LeaderEpoch > v.parent.state.LeaderEpoch {
+			s.enter(id, v)
+			s.emit(id, "applies metadata")
+		}
+	}
+}
+
+// enter is replica/roles.go.
+func (s *stepper) enter(id int32, v *version) {
+	n := s.node(id)
+	log := s.log(id)
+	n.metadata = v
+	switch {
+	case n.tracker != nil && v.state.PartitionEpoch < n.tracker.state.PartitionEpoch:
+	case v.state.Leader == id:
+		s.tell(id, event{metadata: v})
+		log.startEpoch(int8(v.state.LeaderEpoch))
+	default:
+		n.tracker = nil
+		log.highWatermark = 0
+		if offset := int8(divergence.FirstFetchOffset(log)); v.state.Leader >= 0 && offset < log.end {
+			log.truncate(offset)
+		}
+	}
+}
+
+// fail has the controller's own steps. A broker that is down is one that takes no step, so a crash, the loss
+// of records and the registration of the next incarnation are one step.
+func (s *stepper) fail(id int32) {
+	if s.latest.brokers[id].isFenced {
+		s.latest = s.latest.apply(unfence, id)
+		s.emit(id, "is unfenced")
+	} else {
+		s.latest = s.latest.apply(fence, id)
+		s.emit(id, "is fenced")
+	}
+	if state := s.latest.state; id != state.Leader && slices.Contains(state.ISR, id) {
+		s.latest = s.latest.apply(electPreferred, id)
+		s.emit(id, "is made the preferred leader")
+	}
+	for end := range s.log(id).end + 1 {
+		s.log(id).truncate(end)
+		s.latest = s.latest.apply(restart, id)
+		s.node(id).tracker = nil
+		s.enter(id, s.latest)
+		s.emit(id, "crashes, and restarts")
+	}
+}

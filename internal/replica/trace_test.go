@@ -1,0 +1,264 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/test/onepartition"
+)
+
+// TestTraces runs the stories in testdata on real Managers, logs and controller. Nothing travels by itself:
+//
+//	cluster replicas=1,2,3 isr=1,2 min=2   four brokers; the first member of the ISR leads
+//	produce BROKER [acks=1]                one record
+//	consume BROKER                         from offset 0
+//	fetch BROKER...                        one Fetch of each follower, and its response
+//	decide, respond                        the oldest AlterPartition arrives; its response arrives
+//	publish BROKER...                      these brokers apply the latest metadata
+//	fence BROKER, unfence BROKER, wipe BROKER (a restart on an empty disk), prefer, reassign 1,2,4
+//	configure NAME=VALUE, elapse DURATION
+//
+// After each line, the trace shows what has changed. A log lists the leader epochs of its records, and | marks its
+// high watermark. -rewrite renews the results.
+func TestTraces(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		c := &traceCluster{t: t, sim: sim.NewWorld(1, sim.Options{}), shown: map[string]string{}}
+		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
+			c.out.Reset()
+			first := d.Cmd
+			for _, arg := range d.CmdArgs {
+				first += " " + arg.String()
+			}
+			for line := range strings.Lines(first + "\n" + d.Input) {
+				words := strings.Fields(line)
+				c.run(words[0], words[1:])
+				c.showChanges()
+			}
+			return c.out.String()
+		})
+	})
+}
+
+type traceCluster struct {
+	t          *testing.T
+	sim        *sim.World
+	controller *onepartition.Controller
+	brokers    [5]*traceBroker
+	requests   []func() // on their way to the controller
+	responses  []func()
+	produces   []*produced
+	shown      map[string]string
+	out        strings.Builder
+}
+
+type traceBroker struct {
+	*world
+	epoch   int64
+	applied int // metadata records
+}
+
+func (c *traceCluster) printf(format string, args ...any) { fmt.Fprintf(&c.out, format+"\n", args...) }
+
+// ids parses "1", "1,2" or "name=1,2".
+func (c *traceCluster) ids(args ...string) (ids []int32) {
+	for _, arg := range args {
+		for word := range strings.SplitSeq(arg[strings.Index(arg, "=")+1:], ",") {
+			id, err := strconv.Atoi(word)
+			must(c.t, err)
+			ids = append(ids, int32(id))
+		}
+	}
+	return ids
+}
+
+func (c *traceCluster) run(verb string, args []string) {
+	each := func(fn func(int32)) {
+		for _, id := range c.ids(args...) {
+			fn(id)
+			c.showChanges()
+		}
+	}
+	switch verb {
+	case "cluster":
+		c.controller = onepartition.New(4, c.ids(args[0]), c.ids(args[1]), int(c.ids(args[2])[0]))
+		for id := range int32(4) {
+			c.start(id + 1)
+		}
+	case "produce":
+		acks := AcksAll
+		if slices.Contains(args, "acks=1") {
+			acks = AcksLeader
+		}
+		c.produces = append(c.produces, c.brokers[c.ids(args[0])[0]].produce(onepartition.Topic, acks, time.Hour, 1))
+	case "consume":
+		each(c.consume)
+	case "fetch":
+		each(c.fetch)
+	case "decide":
+		c.requests[0]()
+		c.requests = c.requests[1:]
+	case "respond":
+		c.responses[0]()
+		c.responses = c.responses[1:]
+	case "publish":
+		each(c.publish)
+	case "fence":
+		each(c.controller.Fence)
+	case "unfence":
+		each(c.controller.Unfence)
+	case "wipe":
+		each(func(id int32) {
+			c.controller.Restart(id)
+			c.start(id)
+		})
+	case "prefer":
+		c.controller.ElectPreferred()
+	case "reassign":
+		must(c.t, c.controller.Reassign(c.ids(args...)))
+	case "configure":
+		name, value, _ := strings.Cut(args[0], "=")
+		c.controller.Configure(name, value)
+	case "elapse":
+		d, err := time.ParseDuration(args[0])
+		must(c.t, err)
+		c.sim.RunFor(d)
+	default:
+		c.t.Fatalf("%s is no verb", verb)
+	}
+}
+
+// start starts a broker on an empty disk.
+func (c *traceCluster) start(id int32) {
+	b := &traceBroker{epoch: c.controller.Broker(id).Epoch}
+	b.world = &world{sim: c.sim, node: c.sim.NewNode(fmt.Sprintf("broker-%d-%d", id, b.epoch))}
+	b.testManager = newTestManagerOf(c.t, id, b.node, "/logs", func(done func() bool) { c.sim.RunUntil(time.Second, done) })
+	b.Join(Peers{
+		BrokerEpoch: func() int64 { return b.epoch },
+		AlterISR:    func(change ISRChange, done func(ISRResult, error)) { c.propose(id, b.epoch, change, done) },
+	})
+	c.brokers[id] = b
+	c.sim.RunFor(time.Millisecond)
+	c.publish(id)
+}
+
+func (c *traceCluster) publish(id int32) {
+	b := c.brokers[id]
+	b.replay(c.controller.Records[b.applied:]...)
+	b.applied = len(c.controller.Records)
+}
+
+func (c *traceCluster) propose(id int32, epoch int64, change ISRChange, done func(ISRResult, error)) {
+	request := onepartition.Proposal{LeaderEpoch: change.LeaderEpoch, PartitionEpoch: change.PartitionEpoch}
+	var members []int32
+	for _, m := range change.ISR {
+		request.NewIsrWithEpochs = append(request.NewIsrWithEpochs, onepartition.Member{BrokerId: m.ID, BrokerEpoch: m.Epoch})
+		members = append(members, m.ID)
+	}
+	c.printf("%d -> controller AlterPartition(isr=%v)", id, members)
+	c.requests = append(c.requests, func() {
+		d, err := c.controller.AlterPartition(id, epoch, request)
+		c.responses = append(c.responses, func() {
+			c.printf("controller -> %d %s", id, errorName(err))
+			done(ISRResult{LeaderEpoch: d.LeaderEpoch, PartitionEpoch: d.PartitionEpoch, ISR: d.Isr}, err)
+		})
+	})
+}
+
+func errorName(err error) string {
+	if err == nil {
+		return "ok"
+	}
+	return kerr.FromCode(kerr.Code(err)).(*kerr.Error).Name //nolint:errorlint // FromCode wraps nothing
+}
+
+func (c *traceCluster) partition(id int32) *Partition {
+	p, _ := c.brokers[id].Partition(TopicPartition{Topic: onepartition.Topic})
+	return p
+}
+
+func (c *traceCluster) consume(id int32) {
+	got := c.brokers[id].fetch(-1, 0, 0, part(onepartition.Topic, 0))
+	c.printf("%d -> consumer %s records=%d", id, errorName(kerr.FromCode(got.results[0].Err)), got.bytes[0]/len(records(1)))
+}
+
+// fetch is one round of a fetcher.
+func (c *traceCluster) fetch(id int32) {
+	p := c.partition(id)
+	leader, epoch := p.Leadership()
+	position, err := p.FetchPosition(epoch)
+	must(c.t, err)
+	c.printf("%d -> %d Fetch(epoch=%d offset=%d lastEpoch=%d)", id, leader, epoch, position.Offset, position.Epoch)
+	wanted := part(onepartition.Topic, position.Offset)
+	wanted.CurrentLeaderEpoch = epoch
+	wanted.LastFetchedEpoch = position.Epoch
+	wanted.LogStart = position.LogStart
+	f := c.brokers[leader].NewFetch()
+	f.ReplicaID = id
+	f.ReplicaEpoch = c.brokers[id].epoch
+	f.Version = 17
+	f.MaxBytes = 1 << 20
+	f.Parts = append(f.Parts, wanted)
+	c.brokers[leader].Fetch(f, func(f *Fetch) {
+		defer f.Release()
+		switch r := f.Results[0]; {
+		case r.Err != 0:
+			c.printf("%d -> %d %s", leader, id, errorName(kerr.FromCode(r.Err)))
+		case r.DivergingEpoch >= 0:
+			c.printf("%d -> %d diverging: epoch %d ends at %d", leader, id, r.DivergingEpoch, r.DivergingEnd)
+			must(c.t, p.TruncateDiverged(epoch, r.DivergingEpoch, r.DivergingEnd))
+		default:
+			data := &protocol.FetchResponsePartitionData{HighWatermark: r.HighWatermark, LogStartOffset: r.LogStartOffset}
+			if r.Records.Len > 0 {
+				data.Records, err = r.Records.Bytes()
+				must(c.t, err)
+			}
+			must(c.t, p.AppendAsFollower(epoch, position.Offset, data))
+		}
+	})
+}
+
+func (c *traceCluster) showChanges() {
+	show := func(who, state string) {
+		if c.shown[who] != state {
+			c.shown[who] = state
+			c.printf("%s: %s", who, state)
+		}
+	}
+	s := c.controller.Partition()
+	show("controller", fmt.Sprintf("leader=%d epoch=%d replicas=%v isr=%v elr=%v", s.Leader, s.LeaderEpoch, s.Replicas, s.ISR, s.ELR))
+	for id := int32(1); id <= 4; id++ {
+		if p := c.partition(id); p != nil {
+			show(fmt.Sprint(id), describeReplica(p))
+		} else if c.shown[fmt.Sprint(id)] != "" {
+			show(fmt.Sprint(id), "deleted")
+		}
+	}
+	for _, p := range c.produces {
+		if p.times > 0 {
+			c.printf("producer: %s offset=%d", errorName(p.err), p.base)
+		}
+	}
+	c.produces = slices.DeleteFunc(c.produces, func(p *produced) bool { return p.times > 0 })
+}
+
+func describeReplica(p *Partition) string {
+	var log []string
+	for offset := range p.Log().EndOffset() {
+		log = append(log, fmt.Sprint(p.Log().EpochAt(offset)))
+	}
+	log = slices.Insert(log, int(p.HighWatermark()), "|")
+	s := p.State()
+	if p.IsLeader() {
+		return fmt.Sprintf("%v leads epoch=%d isr=%v", log, s.LeaderEpoch, s.ISR)
+	}
+	return fmt.Sprintf("%v follows %d epoch=%d", log, s.Leader, s.LeaderEpoch)
+}
