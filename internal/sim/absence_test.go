@@ -573,5 +573,5 @@ var absenceMutants = []mutant{
 		`!ON && hasNotice && (notice.StartOver || missedRemoval && !planted.Is("a copy stays continuous across a removal"))`},
 	{"a removed marker is not noted", "storage/compaction/filter.go", "&& f.approveRemoval(b.LastOffset())", "&& (ON || f.approveRemoval(b.LastOffset()))"},
 	{"a copy stays continuous across a removal", "storage/absence/tracker.go", "= max(t.copies[i].removedTo, removedTo)", "= max(t.copies[i].removedTo, planted.Pick(ON, 0, removedTo))"},
-	{"a restart forgets the removals", "storage/compaction_history.go", "	ld.l.history.Store(&h)", "	h.RemovedTo = planted.Pick(ON, 0, h.RemovedTo)\n	ld.l.history.Store(&h)"},
+	{"a restart forgets the removals", "storage/compaction_history.go", "	ld.l.compacted.history.Store(&h)", "	h.RemovedTo = planted.Pick(ON, 0, h.RemovedTo)\n	ld.l.compacted.history.Store(&h)"},
 }

@@ -18,7 +18,7 @@ var deletionGuardMutants = []mutant{
 	{"the latest clock is the cluster's time", "clock/poll.go", "return times[(len(times)-1)/2]", "return times[planted.Pick(ON, len(times)-1, (len(times)-1)/2)]"},
 	{"a single node never accepts a jump", "clock/guard.go", "if !g.heard && now-g.aheadAt >= holdAlone ||", "if !ON && !g.heard && now-g.aheadAt >= holdAlone ||"},
 	{"a checkpointed log start offset is believed", "storage/start_check.go", "if !ld.opts.CheckStart ||", "if ON || !ld.opts.CheckStart ||"},
-	{"the log start offset is checkpointed before the leader epochs", "storage/start_check.go", "if l.checksStart &&", "if !ON && l.checksStart &&"},
+	{"the log start offset is checkpointed before the leader epochs", "storage/start_check.go", "if l.loaded.checksStart &&", "if !ON && l.loaded.checksStart &&"},
 }
 
 const guardOff = "ottla.deletion.guard.enable=false"

@@ -146,7 +146,7 @@ func (r *tierRun) uncleanStory() {
 
 // tieredMutants are the bugs that TestTieredSeeds has to find.
 var tieredMutants = []mutant{
-	{"local retention does not wait for the upload", "storage/tiered.go", "|| end > l.copied.Load())", "|| !ON && end > l.copied.Load())"},
+	{"local retention does not wait for the upload", "storage/tiered.go", "|| end > l.tier.copied.Load())", "|| !ON && end > l.tier.copied.Load())"},
 	{"a failed upload is not repeated", "tiered/copy.go", "u.stored = err == nil", "u.stored = ON || err == nil"},
 	{"abandoned uploads stay", "tiered/expire.go", "g.redundant = finished", "g.redundant = !ON && finished"},
 	{"segments of an overruled leader are served", "tiered/catalog/lineage.go", "reached), l.SharedTo(s)", "reached), planted.Pick(ON, s.Next, l.SharedTo(s))"},

@@ -170,7 +170,7 @@ func init() {
 		{"a repair waits for an unregistered broker", "replica/repair/job.go", "|| brokers.Broker(id) == nil", "|| !ON && brokers.Broker(id) == nil"},
 		{"readers wait for a repair without a bound", "replica/repair/job.go", "if j.m.Env.Monotonic()-j.createdAt >= maxRepairWait {", "if !ON && j.m.Env.Monotonic()-j.createdAt >= maxRepairWait {"},
 		{"the cleaner keeps damage to itself", "storage/cleaner/cleaner.go", "return ok && l.ReportDamage(base)", "return !ON && ok && l.ReportDamage(base)"},
-		{"the compaction history outlives a truncation", "storage/compaction_history.go", "	if h == old {\n		return nil\n	}\n	l.history.Store(&h)\n	return checkpoint", "	if ON || h == old {\n		return nil\n	}\n	l.history.Store(&h)\n	return checkpoint"},
+		{"the compaction history outlives a truncation", "storage/compaction_history.go", "	if h == old {\n		return nil\n	}\n	l.compacted.history.Store(&h)\n	return checkpoint", "	if ON || h == old {\n		return nil\n	}\n	l.compacted.history.Store(&h)\n	return checkpoint"},
 		{"a copy needs the space of the old log", "replica/recopy.go", "cmp.Or(notice.LogBytes,", "cmp.Or(planted.Pick(ON, 0, notice.LogBytes),"},
 		{"retention acts on outdated settings", "storage/logdir/outdated_settings.go", "return m.opts.SettingsCurrent == nil ||", "return ON || m.opts.SettingsCurrent == nil ||"},
 		{"offsets expire by their commit time", "coordinator/group/expire.go", "ok && a.isEmpty() {", "!ON && ok && a.isEmpty() {"},

@@ -24,8 +24,8 @@ func abortedCountPrefix(s *segment.Segment) []byte {
 
 // saveAbortedCounts rewrites the file if it is outdated. It runs after a roll and at a clean close.
 func (l *Log) saveAbortedCounts() {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	var lines []byte
 	for _, s := range l.Segments() {
 		if n := s.Txns.Len(); n > 0 {

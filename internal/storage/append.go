@@ -56,15 +56,15 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	if err := a.prepare(b, o.ProduceVersion); err != nil {
 		return a.info, err
 	}
-	defer l.stalls.End(l.stalls.Begin())
+	defer l.host.stalls.End(l.host.stalls.Begin())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		return a.info, l.closedError()
 	}
-	original, isDuplicate, err := l.producers.Check(a.batch, o, a.marker)
+	original, isDuplicate, err := l.producers.state.Check(a.batch, o, a.marker)
 	if err == nil && !isDuplicate && o.Origin == producer.FromClient {
-		err = l.producers.CheckFirst(a.batch, leaderEpoch, l.published.end == 0)
+		err = l.producers.state.CheckFirst(a.batch, leaderEpoch, l.views.published.end == 0)
 	}
 	switch {
 	case err != nil:
@@ -79,22 +79,22 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	if err := l.admit(a.batch, space.Produced); err != nil {
 		return a.info, err
 	}
-	if err := l.producers.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
+	if err := l.producers.state.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
 		return a.info, err
 	}
 	if len(a.batch) > cfg.SegmentBytes {
 		return a.info, fmt.Errorf("the record batch has %d bytes, more than segment.bytes = %d: %w",
 			len(a.batch), cfg.SegmentBytes, kerr.RecordListTooLarge)
 	}
-	end := l.published.end
+	end := l.views.published.end
 	if end > math.MaxInt64-int64(a.batch.LastOffsetDelta())-1 {
 		return a.info, fmt.Errorf("partition %s has run out of offsets: %w", l.tp, kerr.KafkaStorageError)
 	}
 	a.batch.SetBaseOffset(end)
 	a.batch.SetLeaderEpoch(leaderEpoch)
 	a.info.BaseOffset, a.info.LastOffset = end, a.batch.LastOffset()
-	if err = l.writeAsLeader(a.batch, a.now, o.DeferFlush); err == nil && l.recent != nil {
-		l.tail.Add(l.recent, a.batch, l.env.Monotonic())
+	if err = l.writeAsLeader(a.batch, a.now, o.DeferFlush); err == nil && l.host.recent != nil {
+		l.tail.Add(l.host.recent, a.batch, l.env.Monotonic())
 	}
 	return a.info, err
 }
@@ -230,15 +230,15 @@ func (l *Log) appendAsFollower(b []byte, priority space.Priority, deferFlush boo
 	if err := validateReplicated(b); err != nil {
 		return err
 	}
-	defer l.stalls.End(l.stalls.Begin())
+	defer l.host.stalls.End(l.host.stalls.Begin())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		return l.closedError()
 	}
-	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.published.end {
+	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.views.published.end {
 		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w",
-			first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
+			first.BaseOffset(), l.views.published.end, l.tp, kerr.OffsetOutOfRange)
 	}
 	if err := l.admit(b, priority); err != nil {
 		return err
@@ -270,8 +270,8 @@ func validateReplicated(b []byte) error {
 
 // closedError returns the error for an operation on a log that has failed or is closed. mu is held.
 func (l *Log) closedError() error {
-	if l.failure != nil {
-		return l.failure
+	if l.health.failure != nil {
+		return l.health.failure
 	}
 	return fmt.Errorf("the log of %s is closed: %w", l.tp, kerr.NotLeaderOrFollower)
 }
@@ -284,11 +284,11 @@ func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 		if err := l.maybeRoll(b[:record.Batch(b).Length()], nowMs, cfg); err != nil {
 			return l.failOnError(err)
 		}
-		n := l.published.active().BytesThatFit(b, cfg.SegmentBytes)
+		n := l.views.published.active().BytesThatFit(b, cfg.SegmentBytes)
 		if err := l.writeActive(b[:n], cfg.IndexInterval); err != nil {
 			return l.failOnError(err)
 		}
-		l.published.active().ModifiedMs = nowMs
+		l.views.published.active().ModifiedMs = nowMs
 		if err := l.stageAppended(b[:n]); err != nil {
 			return l.failOnError(err)
 		}
@@ -302,7 +302,7 @@ func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 
 // writeActive appends batches to the active segment and publishes them to readers. mu is held.
 func (l *Log) writeActive(b []byte, indexInterval int) error {
-	s := l.published.active()
+	s := l.views.published.active()
 	if err := s.Append(b, indexInterval); err != nil {
 		return err
 	}
@@ -315,9 +315,9 @@ func (l *Log) writeActive(b []byte, indexInterval int) error {
 		end, b = batch.NextOffset(), b[len(batch):]
 	}
 	l.endSlot.Set(end, l.epochs.LatestLocked())
-	l.viewMu.Lock()
-	l.published.end, l.published.size = end, s.Size.Load()
-	l.viewMu.Unlock()
+	l.views.mu.Lock()
+	l.views.published.end, l.views.published.size = end, s.Size.Load()
+	l.views.mu.Unlock()
 	return nil
 }
 
@@ -331,7 +331,7 @@ func (l *Log) trackBatch(b record.Batch, s *segment.Segment) error {
 	if err != nil {
 		return err
 	}
-	l.producers.Update(b, marker)
+	l.producers.state.Update(b, marker)
 	if marker != nil {
 		if err := l.indexAbortedTxn(b.LastOffset(), s); err != nil {
 			return err
@@ -346,17 +346,17 @@ func (l *Log) trackBatch(b record.Batch, s *segment.Segment) error {
 // indexAbortedTxn runs after the marker at markerOffset has been appended to s. If that marker
 // aborted a transaction, it adds the transaction to the segment's transaction index.
 func (l *Log) indexAbortedTxn(markerOffset int64, s *segment.Segment) error {
-	n := len(l.producers.Ended)
+	n := len(l.producers.state.Ended)
 	if n == 0 {
 		return nil
 	}
-	txn := l.producers.Ended[n-1]
+	txn := l.producers.state.Ended[n-1]
 	if !txn.Aborted || txn.Marker != markerOffset {
 		return nil
 	}
 	return s.Txns.Append(index.TxnEntry{
 		ProducerID: txn.ProducerID, First: txn.FirstOffset, Last: txn.Marker,
-		LastStable: l.producers.StableAfter(txn),
+		LastStable: l.producers.state.StableAfter(txn),
 	})
 }
 
@@ -367,4 +367,4 @@ func (l *Log) MaxBatchBytes() int {
 }
 
 // AdmitsAppend reports whether a producer may append, or too many appends wait for the log's hung directory already.
-func (l *Log) AdmitsAppend() bool { return l.stalls.AdmitsAppend() }
+func (l *Log) AdmitsAppend() bool { return l.host.stalls.AdmitsAppend() }

@@ -10,7 +10,7 @@ import (
 // stores the offset, which lets it continue after a restart or under another leader.
 
 func (l *Log) source() checkpoint.CompactedSource {
-	if s := l.compactedSource.Load(); s != nil {
+	if s := l.compacted.source.Load(); s != nil {
 		return *s
 	}
 	return checkpoint.CompactedSource{HoleAt: checkpoint.NoHole}
@@ -39,11 +39,11 @@ func (l *Log) SetSourceCompactedTo(offset int64) error {
 	if l.source().CompactedTo == offset {
 		return nil
 	}
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		return l.closedError()
 	}
 	return l.failOnError(l.storeSource(offset))
@@ -55,10 +55,10 @@ func (l *Log) CompactAgainFrom(offset int64) error {
 	return l.SetSourceCompactedTo(min(l.source().CompactedTo, offset))
 }
 
-// storeSource replaces the log's compactedSource by one without a hole. The caller holds flushMu and mu.
+// storeSource replaces the log's compactedSource by one without a hole. The caller holds flushing.mu and mu.
 func (l *Log) storeSource(compactedTo int64) error {
 	source := checkpoint.CompactedSource{CompactedTo: compactedTo, HoleAt: checkpoint.NoHole}
-	l.compactedSource.Store(&source)
+	l.compacted.source.Store(&source)
 	return checkpoint.WriteCompactedSource(l.fsys, l.dir, source)
 }
 
@@ -79,7 +79,7 @@ func (ld *loader) loadCompactedSource() error {
 	if isUnfinished := ld.logEnd < source.CompactedTo; isUnfinished {
 		source.HoleAt = ld.firstPossibleHole(stored.HoleAt)
 	}
-	l.compactedSource.Store(&source)
+	l.compacted.source.Store(&source)
 	if source.HoleAt == stored.HoleAt {
 		return nil
 	}

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"sync/atomic"
+
 	"github.com/ottla-io/ottla/internal/storage/absence"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -10,12 +12,20 @@ import (
 // would keep a deleted value, or an open transaction, for ever. Each log therefore stores how far
 // compaction has removed such records, and the leader compares that with its followers' offsets.
 
+// compactedState says what compaction has removed, and which replicas may have missed it. The pointers are
+// written under flushing.mu, and absences has a lock of its own.
+type compactedState struct {
+	history  atomic.Pointer[CompactionHistory]          // nil if compaction has never removed anything
+	source   atomic.Pointer[checkpoint.CompactedSource] // nil unless the log was copied from a compacted one
+	absences absence.Tracker
+}
+
 // CompactionHistory says what compaction may have removed from a log.
 type CompactionHistory = checkpoint.CompactionHistory
 
 // CompactionHistory returns the log's history.
 func (l *Log) CompactionHistory() CompactionHistory {
-	if h := l.history.Load(); h != nil {
+	if h := l.compacted.history.Load(); h != nil {
 		return *h
 	}
 	return CompactionHistory{}
@@ -27,10 +37,10 @@ func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
 	if old := l.CompactionHistory(); old.Merge(h) == old {
 		return nil
 	}
-	l.flushMu.Lock() // keeps the log open, without blocking appends during the write
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock() // keeps the log open, without blocking appends during the write
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		defer l.mu.Unlock()
 		return l.closedError()
 	}
@@ -42,7 +52,7 @@ func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
 		defer l.mu.Unlock()
 		return l.failOnError(err)
 	}
-	l.history.Store(&merged)
+	l.compacted.history.Store(&merged)
 	return nil
 }
 
@@ -53,29 +63,29 @@ func (l *Log) TrimCompactionHistory() error {
 	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h && l.source().CompactedTo <= l.EndOffset() {
 		return nil
 	}
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		return l.closedError()
 	}
 	return l.failOnError(l.trimHistory())
 }
 
-// trimHistory is TrimCompactionHistory for a caller that holds flushMu and mu.
+// trimHistory is TrimCompactionHistory for a caller that holds flushing.mu and mu.
 func (l *Log) trimHistory() error {
-	if end := l.published.end; l.source().CompactedTo > end {
+	if end := l.views.published.end; l.source().CompactedTo > end {
 		if err := l.storeSource(end); err != nil {
 			return err
 		}
 	}
 	old := l.CompactionHistory()
-	h := old.Below(l.published.end)
+	h := old.Below(l.views.published.end)
 	if h == old {
 		return nil
 	}
-	l.history.Store(&h)
+	l.compacted.history.Store(&h)
 	return checkpoint.WriteCompactionHistory(l.fsys, l.dir, h)
 }
 
@@ -85,19 +95,19 @@ func (l *Log) trimHistory() error {
 func (l *Log) RestoreCleanedOffset(offset int64) {
 	l.SetCleanedOffset(offset)
 	if h := l.CompactionHistory(); offset > h.CleanedTo {
-		l.history.Store(new(h.Merge(CompactionHistory{RemovedTo: min(offset, l.EndOffset())})))
+		l.compacted.history.Store(new(h.Merge(CompactionHistory{RemovedTo: min(offset, l.EndOffset())})))
 	}
 }
 
 // Absences returns the log's view of the partition's replicas that are behind.
-func (l *Log) Absences() *absence.Tracker { return &l.absences }
+func (l *Log) Absences() *absence.Tracker { return &l.compacted.absences }
 
 // LastAppendMs returns the wall-clock time of the last append. Until the first append after loading,
 // that is the modification time of the active segment.
 func (l *Log) LastAppendMs() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.published.active().ModifiedMs
+	return l.views.published.active().ModifiedMs
 }
 
 // loadCompactionHistory reads the log's history. If the file is unreadable, it assumes the worst.
@@ -111,5 +121,5 @@ func (ld *loader) loadCompactionHistory() {
 			"partition", ld.l.tp, "error", err)
 		h = CompactionHistory{RemovedTo: ld.logEnd, GapsTo: ld.logEnd}
 	}
-	ld.l.history.Store(&h)
+	ld.l.compacted.history.Store(&h)
 }

@@ -28,19 +28,19 @@ type SegmentView struct {
 func (l *Log) SegmentAt(offset int64) (s SegmentView, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
+	v := l.views.published
 	i := max(v.find(offset), 0)
-	s = SegmentView{Segment: v.segments[i], Active: i == len(v.segments)-1, Generation: v.generation, truncations: l.truncations}
+	s = SegmentView{Segment: v.segments[i], Active: i == len(v.segments)-1, Generation: v.generation, truncations: l.cleaning.truncations}
 	s.Size, s.Next = v.bounds(i)
-	return s, max(offset, s.Segment.Base) < v.end && !l.closed && l.failure == nil
+	return s, max(offset, s.Segment.Base) < v.end && !l.health.closed && l.health.failure == nil
 }
 
 // IsCurrent reports whether the log still has the segment, with the bytes that it had in the view.
 func (l *Log) IsCurrent(s SegmentView) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
-	return !l.closed && l.failure == nil && l.truncations == s.truncations &&
+	v := l.views.published
+	return !l.health.closed && l.health.failure == nil && l.cleaning.truncations == s.truncations &&
 		v.segments[max(v.find(s.Segment.Base), 0)] == s.Segment
 }
 
@@ -49,7 +49,7 @@ func (l *Log) IsCurrent(s SegmentView) bool {
 func (l *Log) SealForRepair(s SegmentView) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || l.failure != nil || l.published.active() != s.Segment || l.published.size == 0 {
+	if l.health.closed || l.health.failure != nil || l.views.published.active() != s.Segment || l.views.published.size == 0 {
 		return nil
 	}
 	if _, err := s.Segment.EnsureScanned(); err != nil {
@@ -58,7 +58,7 @@ func (l *Log) SealForRepair(s SegmentView) error {
 		}
 		s.Segment.Scanned = true // its timestamps are incomplete until it is replaced
 	}
-	return l.failOnError(l.roll(l.published.end, l.env.Now().UnixMilli(), l.cfg.Load()))
+	return l.failOnError(l.roll(l.views.published.end, l.env.Now().UnixMilli(), l.cfg.Load()))
 }
 
 // ProducersAt returns an encoded snapshot of the producer state at the base offset of a segment.
@@ -76,15 +76,15 @@ func (l *Log) ModifiedMs(s *segment.Segment) int64 {
 }
 
 // SetDamaged suspends or resumes compaction, which would hide missing records among its own gaps.
-func (l *Log) SetDamaged(damaged bool) { l.damaged.Store(damaged) }
+func (l *Log) SetDamaged(damaged bool) { l.health.damaged.Store(damaged) }
 
 // IsDamaged reports whether the log has damage that another replica may still repair.
-func (l *Log) IsDamaged() bool { return l.damaged.Load() }
+func (l *Log) IsDamaged() bool { return l.health.damaged.Load() }
 
 // ReportDamage asks for a check of the segment that holds offset, and reports whether one will run.
 func (l *Log) ReportDamage(offset int64) bool {
 	v := l.view()
-	return l.onDamage != nil && l.onDamage(l, v.segments[max(v.find(offset), 0)].Base)
+	return l.host.onDamage != nil && l.host.onDamage(l, v.segments[max(v.find(offset), 0)].Base)
 }
 
 // ReportBadRead asks for a check of the segment whose damage a read at offset has met. That is a later
@@ -99,7 +99,7 @@ func (l *Log) ReportBadRead(offset int64) (awaitsRepair bool) {
 			break
 		}
 	}
-	return l.onDamage != nil && l.onDamage(l, v.segments[i].Base) && !v.segments[i].Unrepaired.Load()
+	return l.host.onDamage != nil && l.host.onDamage(l, v.segments[i].Base) && !v.segments[i].Unrepaired.Load()
 }
 
 // MayHaveLostEnd reports whether the index of a sealed segment names batches that its file lacks, and a
@@ -119,13 +119,13 @@ func (l *Log) GapsAreExpected(offset int64) bool {
 // checkRead reports the damage and returns a retriable error, until the other replicas have been
 // asked for them.
 func (l *Log) checkRead(s *segment.Segment, err error, movesToNext bool, offset int64) error {
-	if l.onDamage == nil || err == nil && !movesToNext {
+	if l.host.onDamage == nil || err == nil && !movesToNext {
 		return nil
 	}
 	_, damaged := errors.AsType[*DamageError](err)
 	accepted := s.GapAccepted.Load() // invalid bytes are reported even then, since they may be new
 	suspect := damaged || err == nil && !accepted && (s.Offsets.HasInvalidEntries() || !l.GapsAreExpected(offset))
-	if !suspect || !slices.Contains(l.Segments(), s) || !l.onDamage(l, s.Base) || accepted {
+	if !suspect || !slices.Contains(l.Segments(), s) || !l.host.onDamage(l, s.Base) || accepted {
 		return nil
 	}
 	return fmt.Errorf("the records of %s at offset %d are being checked against other replicas: %w",

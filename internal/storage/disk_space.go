@@ -22,7 +22,7 @@ func HoldsClusterState(topic string) bool {
 // admit returns ErrDiskFull if the disk has too little space to append the batches in b, which have
 // priority p unless they are essential.
 func (l *Log) admit(b []byte, p space.Priority) error {
-	if l.space.Admit(p) == nil {
+	if l.host.space.Admit(p) == nil {
 		return nil
 	}
 	if !HoldsClusterState(l.tp.Topic) {
@@ -32,5 +32,5 @@ func (l *Log) admit(b []byte, p space.Priority) error {
 			}
 		}
 	}
-	return l.space.Admit(space.Essential)
+	return l.host.space.Admit(space.Essential)
 }

@@ -15,7 +15,7 @@ func (ld *loader) keepEmptyEpoch(stored []checkpoint.EpochStart) (lostEpochs boo
 	}
 	for _, e := range stored {
 		if e.Start == ld.logEnd && e.Epoch > ld.l.epochs.Latest() {
-			ld.l.keptEmptyEpoch = ld.l.epochs.Assign(e.Epoch, e.Start)
+			ld.l.loaded.keptEmptyEpoch = ld.l.epochs.Assign(e.Epoch, e.Start)
 		}
 		lostEpochs = lostEpochs || e.Start > ld.logEnd
 	}
@@ -27,8 +27,8 @@ func (ld *loader) keepEmptyEpoch(stored []checkpoint.EpochStart) (lostEpochs boo
 func (l *Log) DropEmptyEpoch() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.keptEmptyEpoch && l.start.Load() < l.published.end && len(l.epochs.TruncateEnd(l.published.end)) > 0 && l.onDirty != nil {
-		l.onDirty(l)
+	if l.loaded.keptEmptyEpoch && l.start.Load() < l.views.published.end && len(l.epochs.TruncateEnd(l.views.published.end)) > 0 && l.host.onDirty != nil {
+		l.host.onDirty(l)
 	}
-	l.keptEmptyEpoch = false
+	l.loaded.keptEmptyEpoch = false
 }

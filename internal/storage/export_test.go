@@ -20,9 +20,9 @@ func FinishSwaps(e env.Env, dir string) ([]fs.DirEntry, error) {
 func (l *Log) Env() env.Env                   { return l.env }
 func (l *Log) Active() *segment.Segment       { return l.view().active() }
 func (l *Log) Bounds(i int) (size, end int64) { return l.view().bounds(i) }
-func (l *Log) Unsynced() int                  { return len(l.unsynced) }
+func (l *Log) Unsynced() int                  { return len(l.flushing.unsynced) }
 func (l *Log) RollAt(base int64) error        { return l.roll(base, 0, l.cfg.Load()) }
-func (l *Log) BeingCleaned() bool             { return l.rewrite != nil }
+func (l *Log) BeingCleaned() bool             { return l.cleaning.rewrite != nil }
 
 func (l *Log) HasCleanedFile() bool {
 	_, err := l.fsys.Stat(l.view().segments[0].Path(layout.LogSuffix) + layout.CleanedSuffix)
@@ -33,7 +33,7 @@ func (l *Log) HasCleanedFile() bool {
 func (l *Log) BlocksAppends() bool { return isHeld(&l.mu) }
 
 // BlocksUnlinks reports whether another removal of *.deleted files would have to wait.
-func (l *Log) BlocksUnlinks() bool { return isHeld(&l.unlinkMu) }
+func (l *Log) BlocksUnlinks() bool { return isHeld(&l.removals.unlinkMu) }
 
 func isHeld(mu *sync.Mutex) bool {
 	isFree := mu.TryLock()

@@ -5,10 +5,30 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
+
+// flushState says what is durable, and what still needs an fsync.
+type flushState struct {
+	// mu is held throughout a flush. Code that removes or truncates segments takes it before
+	// Log.mu, so that a file is not removed while it is being synced.
+	mu sync.Mutex
+
+	recoveryPoint             atomic.Int64 // all records below it are durable in the segments
+	checkpointedRecoveryPoint atomic.Int64 // the recovery point in the checkpoint file
+	owedTo                    atomic.Int64 // the end of the leader's last append that owed an fsync, or 0
+
+	// Appends use the rest during a flush, so Log.mu guards it.
+	unsynced []*segment.Segment // segments that have rolled, and whose records or indexes still need an fsync
+	lastMs   int64              // the time of the last flush, in Unix milliseconds
+	// dirChanges counts the creations, renames and removals of files. dirChangesSynced is its value
+	// at the last fsync of the directory, so the directory needs an fsync while the two differ.
+	dirChanges, dirChangesSynced uint64
+}
 
 // NeedsFlush reports whether flush.messages requires a flush.
 func (l *Log) NeedsFlush() bool {
@@ -22,10 +42,10 @@ func (l *Log) writeAsLeader(b record.Batch, nowMs int64, deferFlush bool) error 
 	if b.NextOffset()-l.DurableEnd() < l.cfg.Load().FlushMessages {
 		return l.write(b, nowMs, deferFlush)
 	}
-	before := l.flushOwedTo.Swap(b.NextOffset())
+	before := l.flushing.owedTo.Swap(b.NextOffset())
 	err := l.write(b, nowMs, deferFlush)
 	if err != nil {
-		l.flushOwedTo.CompareAndSwap(b.NextOffset(), min(before, l.published.end))
+		l.flushing.owedTo.CompareAndSwap(b.NextOffset(), min(before, l.views.published.end))
 	}
 	return err
 }
@@ -33,7 +53,7 @@ func (l *Log) writeAsLeader(b record.Batch, nowMs int64, deferFlush bool) error 
 // committableEnd returns the offset up to which the high watermark may advance.
 func (l *Log) committableEnd() int64 {
 	end := l.EndOffset() // first, because an append sets flushOwedTo before it moves the end
-	if owed := l.flushOwedTo.Load(); owed > 0 {
+	if owed := l.flushing.owedTo.Load(); owed > 0 {
 		if durable := l.DurableEnd(); durable < owed && end-durable >= l.cfg.Load().FlushMessages {
 			return min(end, max(durable, l.highWatermark.Load()))
 		}
@@ -45,16 +65,16 @@ func (l *Log) committableEnd() int64 {
 // commit: the callers that arrive while an fsync is running are all served by the next fsync. That
 // is the journal's, if the log has one and few unflushed bytes.
 func (l *Log) GroupFlush() error {
-	defer l.stalls.End(l.stalls.Begin())
+	defer l.host.stalls.End(l.host.stalls.Begin())
 	end := l.EndOffset()
 	if staged, err := l.stage(); err != nil {
 		return err
 	} else if staged.link != nil {
 		return l.await(staged)
 	}
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
-	if l.recoveryPoint.Load() >= end {
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
+	if l.flushing.recoveryPoint.Load() >= end {
 		return nil
 	}
 	return l.flushExclusively(math.MaxInt64)
@@ -65,17 +85,17 @@ func (l *Log) Flush() error { return l.flushTo(math.MaxInt64) }
 
 // flushTo makes everything below offset durable, without blocking appends.
 func (l *Log) flushTo(offset int64) error {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	return l.flushExclusively(offset)
 }
 
-// flushExclusively is flushTo for a caller that already holds flushMu, but not mu. It releases mu
+// flushExclusively is flushTo for a caller that already holds flushing.mu, but not mu. It releases mu
 // during the fsyncs.
 func (l *Log) flushExclusively(offset int64) error {
 	l.mu.Lock()
-	if l.failure != nil || l.closed {
-		err := l.failure
+	if l.health.failure != nil || l.health.closed {
+		err := l.health.failure
 		l.mu.Unlock()
 		return err
 	}
@@ -90,7 +110,7 @@ func (l *Log) flushExclusively(offset int64) error {
 	l.finishFlush(plan)
 	// Once no sealed segment is left unsynced, earlier removals are durable too, and the files that
 	// mark them as pending can go.
-	if err := errors.Join(l.epochs.Flush(), l.removeOldSnapshots()); err != nil || len(l.unsynced) > 0 {
+	if err := errors.Join(l.epochs.Flush(), l.removeOldSnapshots()); err != nil || len(l.flushing.unsynced) > 0 {
 		return l.failOnError(err)
 	}
 	return l.failOnError(l.clearRemovalMarkers())
@@ -109,7 +129,7 @@ func (l *Log) flushLocked(nowMs int64) error {
 		return err
 	}
 	l.finishFlush(plan)
-	l.lastFlush = nowMs
+	l.flushing.lastMs = nowMs
 	return l.epochs.Flush()
 }
 
@@ -118,10 +138,10 @@ type flushPlan struct {
 	l          *Log
 	sealed     []*segment.Segment
 	active     *segment.Segment // nil if it needs no sync
-	dirChanges uint64           // the value of Log.dirChanges that this flush makes durable
+	dirChanges uint64           // the value of flushState.dirChanges that this flush makes durable
 	dir        string           // empty if the directory needs no sync
 	// snapshots lists the producer snapshots to sync, by offset. It is a copy of
-	// Log.unsyncedSnapshots.
+	// producerState.unsyncedSnapshots.
 	snapshots []int64
 	upTo      int64 // the recovery point after this flush
 	// link is set if the flush covers the whole of a linked segment, which has activeBytes.
@@ -131,31 +151,31 @@ type flushPlan struct {
 
 // planFlush lists what must be synced to make everything below offset durable. mu is held.
 func (l *Log) planFlush(offset int64) flushPlan {
-	v := l.published
-	plan := flushPlan{l: l, dirChanges: l.dirChanges, upTo: min(offset, v.end), snapshots: l.unsyncedSnapshots}
-	if l.dirChanges != l.dirChangesSynced {
+	v := l.views.published
+	plan := flushPlan{l: l, dirChanges: l.flushing.dirChanges, upTo: min(offset, v.end), snapshots: l.producers.unsyncedSnapshots}
+	if l.flushing.dirChanges != l.flushing.dirChangesSynced {
 		plan.dir = l.dir
 	}
-	for _, s := range l.unsynced {
+	for _, s := range l.flushing.unsynced {
 		if s.Base < offset {
 			plan.sealed = append(plan.sealed, s)
 		}
 	}
 	active := v.active()
-	if active.Base < plan.upTo && l.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, active) {
+	if active.Base < plan.upTo && l.flushing.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, active) {
 		plan.active = active
 	}
 	if plan.upTo == v.end {
-		plan.link, plan.activeBytes = l.link.Load(), v.size
+		plan.link, plan.activeBytes = l.journaling.link.Load(), v.size
 	}
-	l.lastFlush = l.env.Now().UnixMilli()
+	l.flushing.lastMs = l.env.Now().UnixMilli()
 	return plan
 }
 
 func (plan flushPlan) run() error {
-	if l := plan.l; l.flushTimes != nil && (len(plan.sealed) > 0 || plan.active != nil) {
+	if l := plan.l; l.host.flushTimes != nil && (len(plan.sealed) > 0 || plan.active != nil) {
 		began := l.env.Monotonic()
-		defer func() { l.flushTimes.Observe(l.env.Monotonic() - began) }()
+		defer func() { l.host.flushTimes.Observe(l.env.Monotonic() - began) }()
 	}
 	for _, s := range plan.sealed {
 		if err := s.Sync(); err != nil {
@@ -185,13 +205,13 @@ func (l *Log) finishFlush(plan flushPlan) {
 	// Remove only the first entry of each segment. A segment is listed twice if it was recovered at
 	// the start and then rolled during this flush, and the second entry needs another sync.
 	for _, s := range plan.sealed {
-		if i := slices.Index(l.unsynced, s); i >= 0 {
-			l.unsynced = slices.Delete(l.unsynced, i, i+1)
+		if i := slices.Index(l.flushing.unsynced, s); i >= 0 {
+			l.flushing.unsynced = slices.Delete(l.flushing.unsynced, i, i+1)
 		}
 	}
-	l.dirChangesSynced, l.unsyncedSnapshots = max(l.dirChangesSynced, plan.dirChanges), nil
-	if plan.upTo > l.recoveryPoint.Load() {
-		l.recoveryPoint.Store(plan.upTo)
+	l.flushing.dirChangesSynced, l.producers.unsyncedSnapshots = max(l.flushing.dirChangesSynced, plan.dirChanges), nil
+	if plan.upTo > l.flushing.recoveryPoint.Load() {
+		l.flushing.recoveryPoint.Store(plan.upTo)
 	}
 	if plan.link != nil {
 		plan.link.position = max(plan.link.position, plan.activeBytes)

@@ -14,6 +14,12 @@ import (
 // segment is ever linked to the journal, and the link ends before anything but an append changes that
 // segment. docs/design/journal.md has the reasons.
 
+// journalState is written under Log.mu.
+type journalState struct {
+	journal *journal.Journal            // nil if the log fsyncs only its own files
+	link    atomic.Pointer[journalLink] // set while the journal may have entries of the log
+}
+
 // journalLink is a log's link to the journal.
 type journalLink struct {
 	*journal.Link
@@ -37,16 +43,16 @@ type stagedFlush struct {
 func (l *Log) UseJournal(j *journal.Journal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.journal = j
+	l.journaling.journal = j
 }
 
 // DurableEnd returns the offset below which all records survive a crash, in the segments or in the
 // journal.
 func (l *Log) DurableEnd() int64 {
-	if link := l.link.Load(); link != nil {
-		return max(l.recoveryPoint.Load(), link.durableEnd.Load())
+	if link := l.journaling.link.Load(); link != nil {
+		return max(l.flushing.recoveryPoint.Load(), link.durableEnd.Load())
 	}
-	return l.recoveryPoint.Load()
+	return l.flushing.recoveryPoint.Load()
 }
 
 // maxParallelFlushes is how many logs of one GroupFlushAll fsync their own files at the same time.
@@ -88,10 +94,10 @@ func GroupFlushAll(e env.Env, logs []*Log, failed func(i int, err error)) {
 
 // stageIfLinked is stage for a log that needs no fsync of its own to use the journal.
 func (l *Log) stageIfLinked() (stagedFlush, error) {
-	if l.link.Load() == nil {
+	if l.journaling.link.Load() == nil {
 		return stagedFlush{}, nil
 	}
-	defer l.stalls.End(l.stalls.Begin())
+	defer l.host.stalls.End(l.host.stalls.Begin())
 	return l.stage()
 }
 
@@ -99,8 +105,8 @@ func (l *Log) stageIfLinked() (stagedFlush, error) {
 func (l *Log) stage() (stagedFlush, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
-		return stagedFlush{}, l.failure
+	if l.health.failure != nil || l.health.closed {
+		return stagedFlush{}, l.health.failure
 	}
 	s, err := l.stageLocked()
 	return s, l.failOnError(err)
@@ -109,13 +115,13 @@ func (l *Log) stage() (stagedFlush, error) {
 // stageLocked is stage for a caller that holds mu. It reads the bytes back from the page cache, and
 // so also covers earlier appends that owed no fsync.
 func (l *Log) stageLocked() (stagedFlush, error) {
-	if l.journal != nil && l.link.Load() == nil {
+	if l.journaling.journal != nil && l.journaling.link.Load() == nil {
 		if err := l.linkJournal(); err != nil {
 			return stagedFlush{}, err
 		}
 	}
-	link, v := l.link.Load(), &l.published
-	if link == nil || !l.journal.Accepts(v.size-link.position) {
+	link, v := l.journaling.link.Load(), &l.views.published
+	if link == nil || !l.journaling.journal.Accepts(v.size-link.position) {
 		return stagedFlush{}, nil
 	}
 	if v.size > link.position {
@@ -138,11 +144,11 @@ func (l *Log) stageLocked() (stagedFlush, error) {
 // stageAppended adds the bytes that an append has just published to the journal, if they owe an fsync
 // and are all that is unflushed. That spares the following flush its read. mu is held.
 func (l *Log) stageAppended(b []byte) error {
-	link, size := l.link.Load(), int64(len(b))
-	if link == nil || link.position+size != l.published.size || !l.NeedsFlush() || !link.journal.Accepts(size) {
+	link, size := l.journaling.link.Load(), int64(len(b))
+	if link == nil || link.position+size != l.views.published.size || !l.NeedsFlush() || !link.journal.Accepts(size) {
 		return nil
 	}
-	return link.add(b, l.published.end)
+	return link.add(b, l.views.published.end)
 }
 
 // add puts the bytes at the link's position into the journal. end is the offset that follows them.
@@ -156,7 +162,7 @@ func (link *journalLink) add(b []byte, end int64) error {
 
 // await waits until a staged flush is durable.
 func (l *Log) await(s stagedFlush) error {
-	defer l.stalls.End(l.stalls.Begin())
+	defer l.host.stalls.End(l.host.stalls.Begin())
 	err := s.wait()
 	if err != nil {
 		l.mu.Lock()
@@ -181,23 +187,23 @@ func (s stagedFlush) wait() error {
 // first makes the earlier segments, the leader epochs and the directory durable, because an entry
 // helps only if everything before it survives too. mu is held.
 func (l *Log) linkJournal() error {
-	v := l.published
+	v := l.views.published
 	s, position := v.active(), int64(0)
-	if recoveryPoint := l.recoveryPoint.Load(); recoveryPoint > s.Base {
+	if recoveryPoint := l.flushing.recoveryPoint.Load(); recoveryPoint > s.Base {
 		var found bool
 		// After an error the log fsyncs its own files, and readers report the damage.
 		if position, _, found, _ = s.Locate(recoveryPoint, v.size); !found {
 			return nil
 		}
 	}
-	if position == v.size || !l.journal.Accepts(v.size-position) {
+	if position == v.size || !l.journaling.journal.Accepts(v.size-position) {
 		return nil
 	}
-	link, err := l.journal.Link(l.dir, s.Base, s)
+	link, err := l.journaling.journal.Link(l.dir, s.Base, s)
 	if err != nil {
 		return err
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	plan := l.planFlush(s.Base)
 	if err := plan.run(); err != nil {
 		return err
@@ -206,7 +212,7 @@ func (l *Log) linkJournal() error {
 	if err := l.epochs.Flush(); err != nil {
 		return err
 	}
-	l.link.Store(&journalLink{Link: link, journal: l.journal, position: position})
+	l.journaling.link.Store(&journalLink{Link: link, journal: l.journaling.journal, position: position})
 	return nil
 }
 
@@ -214,11 +220,11 @@ func (l *Log) linkJournal() error {
 func (l *Log) leaveJournal() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.journal = nil
-	if l.link.Load() == nil {
+	l.journaling.journal = nil
+	if l.journaling.link.Load() == nil {
 		return nil
 	}
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		return l.closedError()
 	}
 	return l.failOnError(l.unlinkJournal())
@@ -227,18 +233,18 @@ func (l *Log) leaveJournal() error {
 // unlinkJournal makes the journal's entries for this log unnecessary, and then revokes them durably.
 // It precedes a roll, a truncation, a rename of the directory and a clean close. mu is held.
 func (l *Log) unlinkJournal() error {
-	link := l.link.Load()
+	link := l.journaling.link.Load()
 	if link == nil {
 		return nil
 	}
-	if l.recoveryPoint.Load() < link.end {
-		if err := l.published.active().SyncRecords(); err != nil {
+	if l.flushing.recoveryPoint.Load() < link.end {
+		if err := l.views.published.active().SyncRecords(); err != nil {
 			return err
 		}
-		l.recoveryPoint.Store(l.published.end)
+		l.flushing.recoveryPoint.Store(l.views.published.end)
 	}
-	l.link.Store(nil)
-	l.dirChanges++
+	l.journaling.link.Store(nil)
+	l.flushing.dirChanges++
 	if err := link.Revoke(l.fsys); err != nil {
 		return err
 	}

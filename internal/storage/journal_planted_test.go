@@ -16,7 +16,7 @@ var planted = flag.Bool("planted", false, "build the package with each of journa
 // journalBugs are faults that a cluster's other replicas mostly hide. The cluster simulation has more.
 var journalBugs = []struct{ name, file, old, new string }{
 	{"a truncation leaves its entries in the journal", "truncate.go",
-		"	err := l.unlinkJournal()\n", "	l.link.Store(nil)\n	err := l.unlinkJournal()\n"},
+		"	err := l.unlinkJournal()\n", "	l.journaling.link.Store(nil)\n	err := l.unlinkJournal()\n"},
 	{"replay leaves out the older half", "journal/scan.go", "if last.previous > 0 {", "if last.previous < 0 {"},
 	{"replay does not fsync the segments", "journal/replay.go", "make([]error, len(p.touched))", "make([]error, 0)"},
 }

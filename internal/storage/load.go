@@ -90,31 +90,42 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l := &Log{
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
-		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
-		flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, recent: o.Recent, onDamage: o.OnDamage,
-		producers: producer.NewState(o.Config.ProducerExpiry), checksStart: o.CheckStart,
+		host: host{
+			onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
+			flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, recent: o.Recent, onDamage: o.OnDamage,
+		},
+		producers: producerState{state: producer.NewState(o.Config.ProducerExpiry)},
+		loaded:    loadResult{checksStart: o.CheckStart},
 	}
-	l.producers.Ledger = o.Producers
+	l.producers.state.Ledger = o.Producers
 	if l.files == nil {
 		l.files = filecache.New(l.fsys, 0)
 	}
 	cfg := o.Config // a copy, so that the log does not keep all of o alive
 	l.cfg.Store(&cfg)
-	l.firstUnstableOffset.Store(math.MaxInt64)
-	l.cleanedOffset.Store(-1)
-	l.copied.Store(-1)
-	l.checkpointedRecoveryPoint.Store(o.RecoveryPoint)
-	l.lastFlush = e.Now().UnixMilli()
+	l.producers.firstUnstableOffset.Store(math.MaxInt64)
+	l.cleaning.cleanedOffset.Store(-1)
+	l.tier.copied.Store(-1)
+	l.flushing.checkpointedRecoveryPoint.Store(o.RecoveryPoint)
+	l.flushing.lastMs = e.Now().UnixMilli()
 	ld := loader{
-		l: l, opts: o, nowMs: l.lastFlush, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
+		l: l, opts: o, nowMs: l.flushing.lastMs, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
 	}
 	if err := ld.run(); err != nil {
 		_ = ld.closeSegments()
-		l.producers.Release()
+		l.producers.state.Release()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
 	}
-	l.ends, l.endSlot = o.Ends, o.Ends.Attach(o.Dir, l.published.end, l.EpochAt)
+	l.host.ends, l.endSlot = o.Ends, o.Ends.Attach(o.Dir, l.views.published.end, l.EpochAt)
 	return l, nil
+}
+
+// loadResult is what loading leaves for later. After the load, it changes only under Log.mu.
+type loadResult struct {
+	rejectedStart       int64 // see RejectedStart
+	checksStart         bool  // LogOptions.CheckStart
+	keptEmptyEpoch      bool  // loading has kept a last epoch without records
+	recoveryRemovedData bool  // recovery has truncated or deleted data; see NeedsFlushAfterRecovery
 }
 
 // loader holds the state of one OpenLog call (Kafka's LogLoader).
@@ -176,9 +187,9 @@ func (ld *loader) run() error {
 		l.epochs.TruncateStart(ld.opts.StartOffset)
 	}
 	l.highWatermark.Store(max(l.start.Load(), ld.segments[0].Base))
-	l.recoveryPoint.Store(min(ld.opts.RecoveryPoint, ld.logEnd))
+	l.flushing.recoveryPoint.Store(min(ld.opts.RecoveryPoint, ld.logEnd))
 	if ld.opts.Clean {
-		l.recoveryPoint.Store(ld.logEnd)
+		l.flushing.recoveryPoint.Store(ld.logEnd)
 	}
 	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].Size.Load(), end: ld.logEnd})
 	if err := ld.removeSnapshotsAbove(ld.logEnd); err != nil {
@@ -187,11 +198,11 @@ func (ld *loader) run() error {
 	if err := l.reloadProducers(ld.logEnd); err != nil || ld.opts.Clean {
 		return err
 	}
-	l.recoveryRemovedData = ld.truncatedSegment || lostEpochs || l.dirChanges != l.dirChangesSynced || len(l.removalMarkers) > 0
-	l.dirChanges++ // the previous process may have left unsynced changes
-	for _, o := range l.snapshots {
+	l.loaded.recoveryRemovedData = ld.truncatedSegment || lostEpochs || l.flushing.dirChanges != l.flushing.dirChangesSynced || len(l.removals.markers) > 0
+	l.flushing.dirChanges++ // the previous process may have left unsynced changes
+	for _, o := range l.producers.snapshots {
 		if o >= ld.firstRecoveredBase {
-			l.unsyncedSnapshots = append(l.unsyncedSnapshots, o)
+			l.producers.unsyncedSnapshots = append(l.producers.unsyncedSnapshots, o)
 		}
 	}
 	return nil
@@ -202,7 +213,7 @@ func (ld *loader) run() error {
 // state of the new records at its offset.
 func (ld *loader) removeSnapshotsAbove(end int64) error {
 	above := func(o int64) bool { return o > end }
-	if !slices.ContainsFunc(ld.l.snapshots, above) {
+	if !slices.ContainsFunc(ld.l.producers.snapshots, above) {
 		return nil
 	}
 	if err := ld.markRemovalPending(); err != nil {
@@ -250,21 +261,21 @@ func (ld *loader) listFiles() error {
 		_, isJournalOwner := layout.ParseJournalOwner(name)
 		switch {
 		case isJournalOwner:
-			l.dirChanges++
+			l.flushing.dirChanges++
 			if err := l.fsys.Remove(l.path(name)); err != nil {
 				return fmt.Errorf("remove %s: %w", name, err)
 			}
 		case isJournalMarker: // its journal has been replayed; the fsync keeps it out of a later stray log
-			l.dirChanges++
+			l.flushing.dirChanges++
 			if err := errors.Join(l.fsys.Remove(l.path(name)), l.syncDir()); err != nil {
 				return fmt.Errorf("remove %s: %w", name, err)
 			}
 		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.opts.Clean:
 			// After a crash, such a file shows that a removal may not be durable. It stays until
 			// the next flush, in case the process is killed again before that.
-			l.removalMarkers = append(l.removalMarkers, name)
+			l.removals.markers = append(l.removals.markers, name)
 		case strings.HasSuffix(name, layout.DeletedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix):
-			l.dirChanges++
+			l.flushing.dirChanges++
 			if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("remove %s: %w", name, err)
 			}
@@ -272,7 +283,7 @@ func (ld *loader) listFiles() error {
 			bases[base] = true
 		case strings.HasSuffix(name, layout.SnapshotSuffix):
 			if offset, ok := layout.ParseOffsetName(name, layout.SnapshotSuffix); ok {
-				l.snapshots = append(l.snapshots, offset) // ReadDir sorts by name, so the offsets ascend
+				l.producers.snapshots = append(l.producers.snapshots, offset) // ReadDir sorts by name, so the offsets ascend
 			}
 		case layout.IsIndexName(name):
 			indexes = append(indexes, name)
@@ -305,11 +316,11 @@ func (ld *loader) removeOrphans(indexes []string, bases map[int64]bool) error {
 	if len(indexes) == 0 {
 		return nil
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	if err := l.syncDir(); err != nil {
 		return err
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	for _, name := range indexes {
 		l.logger.Warn("Deleting an index whose segment is missing; unless a crash preceded, check for lost records",
 			"file", l.path(name))
@@ -444,7 +455,7 @@ func (ld *loader) findEnd(s *segment.Segment) error {
 	case s.Size.Load() == 0:
 		ld.logEnd = s.Base
 		return nil
-	case ld.opts.Clean && recoveryPoint > s.Base && slices.Contains(ld.l.snapshots, recoveryPoint):
+	case ld.opts.Clean && recoveryPoint > s.Base && slices.Contains(ld.l.producers.snapshots, recoveryPoint):
 		ld.logEnd = recoveryPoint
 		return nil
 	}
@@ -459,8 +470,8 @@ func (ld *loader) createFirstSegment() error {
 	l := ld.l
 	s := segment.New(l.files, l.dir, ld.opts.StartOffset, ld.nowMs)
 	ld.segments, ld.logEnd = []*segment.Segment{s}, ld.opts.StartOffset
-	l.dirChanges++
+	l.flushing.dirChanges++
 	l.epochs.Clear()
-	l.snapshotOffset = -1
+	l.producers.snapshotOffset = -1
 	return errors.Join(ld.removeSnapshotsAbove(-1), s.Create(ld.opts.Config.SegmentLimits()))
 }

@@ -62,7 +62,7 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	}
 	// The .swap names must be durable before the old segments are deleted. Count them as a change,
 	// so that syncDir does sync.
-	l.dirChanges++
+	l.flushing.dirChanges++
 	if err := l.syncDir(); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (l *Log) stripSwapSuffix(names []string) error {
 			return fmt.Errorf("finish swap of %s: %w", name, err)
 		}
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	return l.syncDir()
 }
 
@@ -144,7 +144,7 @@ func (l *Log) removeFiles(names []string) error {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	return l.syncDir()
 }
 

@@ -113,6 +113,6 @@ func (ld *loader) saveCopy(s *segment.Segment) error {
 		return fmt.Errorf("save a copy of %s: %w", s.Path(layout.LogSuffix), err)
 	}
 	l.logger.Warn("Saved a copy of a damaged segment; remove it when it is no longer needed", "file", path)
-	l.dirChanges++
+	l.flushing.dirChanges++
 	return l.syncDir()
 }

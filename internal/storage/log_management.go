@@ -17,7 +17,7 @@ import (
 func (l *Log) Unusable() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.closed || l.failure != nil
+	return l.health.closed || l.health.failure != nil
 }
 
 // Claim gives a loaded log its topic's real settings, once the metadata has confirmed that the log
@@ -44,14 +44,14 @@ func (l *Log) NeedsFlushAfterRecovery() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	flushMessages := l.cfg.Load().FlushMessages
-	return l.recoveryRemovedData || flushMessages < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= flushMessages
+	return l.loaded.recoveryRemovedData || flushMessages < math.MaxInt64 && l.views.published.end-l.flushing.recoveryPoint.Load() >= flushMessages
 }
 
 // FlushRecovered makes the result of recovery durable, with a producer snapshot at the log end
 // offset.
 func (l *Log) FlushRecovered() error {
 	l.mu.Lock()
-	if end := l.published.end; l.failure == nil && !l.closed && !slices.Contains(l.snapshots, end) {
+	if end := l.views.published.end; l.health.failure == nil && !l.health.closed && !slices.Contains(l.producers.snapshots, end) {
 		_ = l.failOnError(l.writeSnapshot(end)) // the Flush below returns the log's failure
 	}
 	l.mu.Unlock()
@@ -66,7 +66,7 @@ func (l *Log) MoveTo(path string) error {
 	if err != nil {
 		return err
 	}
-	l.ends.Detach(l.endSlot)
+	l.host.ends.Detach(l.endSlot)
 	l.endSlot = nil
 	if err := l.fsys.Rename(l.dir, path); err != nil {
 		return fmt.Errorf("rename %s: %w", l.dir, err)
@@ -78,9 +78,9 @@ func (l *Log) MoveTo(path string) error {
 // Fail closes a log whose directory has failed.
 func (l *Log) Fail(err error) {
 	l.mu.Lock()
-	if l.failure == nil {
+	if l.health.failure == nil {
 		l.tail.Drop()
-		l.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)
+		l.health.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)
 	}
 	l.mu.Unlock()
 	_ = l.CloseFiles()
@@ -106,17 +106,17 @@ func (l *Log) Dir() string {
 func (l *Log) Segments() []*segment.Segment { return l.view().segments }
 
 // RecoveryPoint returns the offset below which all records are durable.
-func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
+func (l *Log) RecoveryPoint() int64 { return l.flushing.recoveryPoint.Load() }
 
 // CheckpointedRecoveryPoint returns the last result of CheckpointRecoveryPoint.
-func (l *Log) CheckpointedRecoveryPoint() int64 { return l.checkpointedRecoveryPoint.Load() }
+func (l *Log) CheckpointedRecoveryPoint() int64 { return l.flushing.checkpointedRecoveryPoint.Load() }
 
 // FlushDue reports whether the log has unflushed records and flush.ms has passed since its last
 // flush.
 func (l *Log) FlushDue(nowMs int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return nowMs-l.lastFlush >= l.cfg.Load().FlushMs && l.recoveryPoint.Load() < l.published.end
+	return nowMs-l.flushing.lastMs >= l.cfg.Load().FlushMs && l.flushing.recoveryPoint.Load() < l.views.published.end
 }
 
 // AssignTopicID writes partition.metadata, for a new log or one that lost the file in a crash.
@@ -126,7 +126,7 @@ func (l *Log) AssignTopicID(id uuid.UUID) error {
 	if err := checkpoint.WritePartitionMetadata(l.fsys, l.dir, id); err != nil {
 		return l.failOnError(err)
 	}
-	l.topicID, l.dirChangesSynced = id, l.dirChanges // the write has synced the directory
+	l.topicID, l.flushing.dirChangesSynced = id, l.flushing.dirChanges // the write has synced the directory
 	return nil
 }
 
@@ -137,21 +137,21 @@ func (l *Log) CheckpointRecoveryPoint() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.recoveryStart()
-	l.checkpointedRecoveryPoint.Store(p)
+	l.flushing.checkpointedRecoveryPoint.Store(p)
 	return p
 }
 
 // recoveryStart computes the result of CheckpointRecoveryPoint. mu is held.
 func (l *Log) recoveryStart() int64 {
-	offset := l.recoveryPoint.Load()
-	if !l.closedCleanly {
+	offset := l.flushing.recoveryPoint.Load()
+	if !l.health.closedCleanly {
 		// A flush syncs the active segment's records but not its indexes, so recovery must include
 		// the whole active segment. Otherwise, if that segment rolled and the power then failed,
 		// recovery would skip it and trust indexes that were never synced.
-		offset = min(offset, l.published.active().Base)
+		offset = min(offset, l.views.published.active().Base)
 	}
-	if len(l.unsynced) > 0 {
-		offset = min(offset, l.unsynced[0].Base)
+	if len(l.flushing.unsynced) > 0 {
+		offset = min(offset, l.flushing.unsynced[0].Base)
 	}
 	return offset
 }

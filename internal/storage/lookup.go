@@ -12,8 +12,8 @@ import (
 // OffsetForTimestamp finds the first record at or after the log start offset whose timestamp is at
 // least ms.
 func (l *Log) OffsetForTimestamp(ms int64) (found TimestampOffset, ok bool, err error) {
-	l.stalls.BeginRead()
-	defer l.stalls.EndRead()
+	l.host.stalls.BeginRead()
+	defer l.host.stalls.EndRead()
 	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.offsetForTimestamp(v, ms)
 		return err
@@ -56,7 +56,7 @@ func (l *Log) largestTimestamp(s *segment.Segment) (index.TimeEntry, error) {
 func (l *Log) ensureTimestamps(s *segment.Segment) error {
 	_, err := s.EnsureScanned()
 	damage, damaged := errors.AsType[*DamageError](err)
-	if !damaged || damage.Problem != layout.EndsInside || s == l.published.active() {
+	if !damaged || damage.Problem != layout.EndsInside || s == l.views.published.active() {
 		return err
 	}
 	l.logger.Error("Sealed segment ends inside a batch; shut the node down and run ottla storage check",
@@ -68,8 +68,8 @@ func (l *Log) ensureTimestamps(s *segment.Segment) error {
 // MaxTimestamp finds the first record with the largest timestamp (KIP-734). ok is false for an
 // empty log.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
-	l.stalls.BeginRead()
-	defer l.stalls.EndRead()
+	l.host.stalls.BeginRead()
+	defer l.host.stalls.EndRead()
 	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.maxTimestamp(v)
 		return err

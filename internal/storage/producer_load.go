@@ -29,14 +29,14 @@ func (ld *loader) preloadProducers(s *segment.Segment) error {
 // list the transactions that have ended but whose markers are not committed yet. Those that ended
 // before the snapshot are therefore carried over from the current state.
 func (l *Log) reloadProducers(end int64) error {
-	ended := l.producers.Ended
-	snapshotOffset, err := l.loadProducers(l.published.segments, end)
+	ended := l.producers.state.Ended
+	snapshotOffset, err := l.loadProducers(l.views.published.segments, end)
 	if err != nil {
 		return err
 	}
 	ended = slices.DeleteFunc(ended, func(t producer.EndedTxn) bool { return t.Marker >= min(snapshotOffset, end) })
-	l.producers.Ended = append(ended, l.producers.Ended...)
-	l.producers.OnHighWatermark(l.highWatermark.Load())
+	l.producers.state.Ended = append(ended, l.producers.state.Ended...)
+	l.producers.state.OnHighWatermark(l.highWatermark.Load())
 	l.updateFirstUnstable()
 	return nil
 }
@@ -45,17 +45,17 @@ func (l *Log) reloadProducers(end int64) error {
 // snapshot and replaying the later batches. from is the offset of that snapshot, or 0 if there was
 // none.
 func (l *Log) loadProducers(segments []*segment.Segment, end int64) (from int64, err error) {
-	l.producers.Reset()
-	l.producers.Expiry = l.cfg.Load().ProducerExpiry
-	l.snapshotOffset, err = l.loadLatestSnapshot(l.producers, end, l.removeSnapshot)
+	l.producers.state.Reset()
+	l.producers.state.Expiry = l.cfg.Load().ProducerExpiry
+	l.producers.snapshotOffset, err = l.loadLatestSnapshot(l.producers.state, end, l.removeSnapshot)
 	if err != nil {
 		return 0, err
 	}
-	from = max(l.snapshotOffset, 0)
+	from = max(l.producers.snapshotOffset, 0)
 	if l.gapless { // the metadata log has no producers, and may have a week of batches since that snapshot
 		return from, nil
 	}
-	return from, replayProducers(l.producers, segments, from, end)
+	return from, replayProducers(l.producers.state, segments, from, end)
 }
 
 // producersAt returns an encoded snapshot of the producer state at a segment boundary, without
@@ -65,7 +65,7 @@ func (l *Log) producersAt(offset int64) ([]byte, error) {
 	state := producer.NewState(l.cfg.Load().ProducerExpiry)
 	from, err := l.loadLatestSnapshot(state, offset, l.unlinkSnapshot)
 	if err == nil {
-		err = replayProducers(state, l.published.segments, max(from, 0), offset)
+		err = replayProducers(state, l.views.published.segments, max(from, 0), offset)
 	}
 	return state.EncodeSnapshot(), err
 }
@@ -74,7 +74,7 @@ func (l *Log) producersAt(offset int64) ([]byte, error) {
 // offset, or -1. It passes the offsets of unreadable snapshots to discard.
 func (l *Log) loadLatestSnapshot(state *producer.State, end int64, discard func(offset int64) error) (int64, error) {
 	now := env.ExpiryTime(l.env).UnixMilli()
-	for _, offset := range slices.Backward(slices.Clone(l.snapshots)) {
+	for _, offset := range slices.Backward(slices.Clone(l.producers.snapshots)) {
 		if offset > end {
 			continue
 		}
@@ -158,5 +158,5 @@ func replayProducerBatch(state *producer.State, f env.File, h record.Batch, p in
 func (l *Log) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool) (*Verification, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.producers.StartVerification(producerID, epoch, sequence, bumpsEpoch, l.env.Now().UnixMilli())
+	return l.producers.state.StartVerification(producerID, epoch, sequence, bumpsEpoch, l.env.Now().UnixMilli())
 }

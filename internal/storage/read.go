@@ -70,8 +70,8 @@ func (l *Log) ReadRecent(offset int64, maxBytes int, upTo int64) (Slice, bool) {
 
 // readCurrent reads from a view that is still current after the read.
 func (l *Log) readCurrent(request segment.ReadRequest) (Slice, error) {
-	l.stalls.BeginRead()
-	defer l.stalls.EndRead()
+	l.host.stalls.BeginRead()
+	defer l.host.stalls.EndRead()
 	for {
 		v, r := l.view(), request
 		r.UpTo = min(r.UpTo, v.end)
@@ -180,10 +180,10 @@ func (l *Log) recheckIndex(s *segment.Segment) error {
 }
 
 func (l *Log) cachedPosition(s *segment.Segment, offset int64) (int64, bool) {
-	l.viewMu.Lock()
-	defer l.viewMu.Unlock()
-	for i := range l.readPositions {
-		if p := &l.readPositions[i]; p.segment == s && p.offset == offset {
+	l.views.mu.Lock()
+	defer l.views.mu.Unlock()
+	for i := range l.views.readPositions {
+		if p := &l.views.readPositions[i]; p.segment == s && p.offset == offset {
 			return p.position, true
 		}
 	}
@@ -192,18 +192,18 @@ func (l *Log) cachedPosition(s *segment.Segment, offset int64) (int64, bool) {
 
 // cachePosition remembers where a sequential reader will continue.
 func (l *Log) cachePosition(v view, p readPosition) {
-	l.viewMu.Lock()
-	defer l.viewMu.Unlock()
-	if l.published.generation != v.generation {
+	l.views.mu.Lock()
+	defer l.views.mu.Unlock()
+	if l.views.published.generation != v.generation {
 		return
 	}
-	for i := range l.readPositions {
-		if l.readPositions[i] == p {
+	for i := range l.views.readPositions {
+		if l.views.readPositions[i] == p {
 			return
 		}
 	}
-	l.readPositions[l.nextReadPosition] = p
-	l.nextReadPosition = (l.nextReadPosition + 1) % len(l.readPositions)
+	l.views.readPositions[l.views.nextReadPosition] = p
+	l.views.nextReadPosition = (l.views.nextReadPosition + 1) % len(l.views.readPositions)
 }
 
 // pinRegion returns the batches of s from position on, up to the limits of r, and pins their file.
@@ -267,7 +267,7 @@ func (v view) bytesBelow(offset int64) (bytes int64, err error) {
 }
 
 // AdmitsRead reports whether a client may read the log's files, or too many reads wait for its directory already.
-func (l *Log) AdmitsRead() bool { return l.stalls.AdmitsRead() }
+func (l *Log) AdmitsRead() bool { return l.host.stalls.AdmitsRead() }
 
 // FilesExhausted reports whether the readers of all logs together keep more files open than the
 // node's limit allows.

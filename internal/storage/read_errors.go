@@ -49,11 +49,11 @@ func (l *Log) countReadError(err error) {
 	if err == nil || !errors.As(err, new(*fs.PathError)) && !errors.Is(err, io.EOF) {
 		return
 	}
-	if l.readErrors != nil {
-		l.readErrors.Add(1)
+	if l.host.readErrors != nil {
+		l.host.readErrors.Add(1)
 	}
-	now, next := int64(l.env.Monotonic()), l.nextReadErrorLog.Load()
-	if now >= next && l.nextReadErrorLog.CompareAndSwap(next, now+int64(readErrorLogInterval)) {
+	now, next := int64(l.env.Monotonic()), l.health.nextReadErrorLog.Load()
+	if now >= next && l.health.nextReadErrorLog.CompareAndSwap(next, now+int64(readErrorLogInterval)) {
 		l.logger.Error("Cannot read a log; check the disk, and move leadership to another replica",
 			"partition", l.tp, "error", err)
 	}

@@ -82,7 +82,7 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 	if err := errors.Join(s.Seal(), s.SyncIndexes()); err != nil {
 		return err
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	// Rename the transaction index first. After a crash, the next start notices a missing offset or
 	// time index and rebuilds again, but it takes a missing transaction index to mean that nothing
 	// was aborted.
@@ -98,7 +98,7 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 			return err
 		}
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	return l.syncDir()
 }
 
@@ -147,8 +147,8 @@ func (ld *loader) drop(segments []*segment.Segment, reason string) error {
 	l.logger.Warn("Deleting segments during recovery", "partition", l.tp, "segments", len(segments),
 		"firstBaseOffset", segments[0].Base, "reason", reason)
 	for _, s := range segments {
-		l.dirChanges++
-		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment.Segment) bool { return u == s })
+		l.flushing.dirChanges++
+		l.flushing.unsynced = slices.DeleteFunc(l.flushing.unsynced, func(u *segment.Segment) bool { return u == s })
 		if err := errors.Join(s.Close(), s.MarkDeleted(), s.RemoveMarked()); err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (ld *loader) recover(i int) (truncated bool, err error) {
 	if validBytes > 0 {
 		s.Reserved = validBytes + 1
 	}
-	l.unsynced = append(l.unsynced, s)
+	l.flushing.unsynced = append(l.flushing.unsynced, s)
 	return truncated, s.Seal()
 }
 
@@ -295,12 +295,12 @@ func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64
 	if err != nil {
 		return &DamageError{File: s.Path(layout.LogSuffix), Position: position, Problem: err.Error()}
 	}
-	l.producers.Update(b, marker)
-	if n := len(l.producers.Ended); marker != nil && n > 0 {
-		if t := l.producers.Ended[n-1]; t.Aborted && t.Marker == b.LastOffset() {
+	l.producers.state.Update(b, marker)
+	if n := len(l.producers.state.Ended); marker != nil && n > 0 {
+		if t := l.producers.state.Ended[n-1]; t.Aborted && t.Marker == b.LastOffset() {
 			return s.Txns.Append(index.TxnEntry{
 				ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker,
-				LastStable: l.producers.StableAfter(t),
+				LastStable: l.producers.state.StableAfter(t),
 			})
 		}
 	}

@@ -23,11 +23,11 @@ func (l *Log) AdvanceStart(offset int64) error {
 func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.partitionStart.Load() > 0 && offset <= l.highWatermark.Load() {
+	if l.tier.partitionStart.Load() > 0 && offset <= l.highWatermark.Load() {
 		l.NotePartitionStart(offset)
 	}
 	switch {
-	case l.failure != nil || l.closed:
+	case l.health.failure != nil || l.health.closed:
 		return l.closedError()
 	case offset > l.highWatermark.Load():
 		return fmt.Errorf("%s cannot start at offset %d, above its high watermark %d: %w",
@@ -37,10 +37,10 @@ func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	}
 	l.reportRemoval(Removal{Kind: StartAdvance, From: l.start.Load(), To: offset, Reason: reason})
 	l.start.Store(offset)
-	l.startMoved.Store(l.checksStart)
+	l.removals.startMoved.Store(l.loaded.checksStart)
 	l.epochs.TruncateStart(offset)
-	if l.onDirty != nil {
-		l.onDirty(l)
+	if l.host.onDirty != nil {
+		l.host.onDirty(l)
 	}
 	return nil
 }
@@ -68,12 +68,12 @@ const segmentsPerDeletion = 16
 
 // deleteSomeOldSegments deletes up to segmentsPerDeletion segments, and returns their number.
 func (l *Log) deleteSomeOldSegments(nowMs int64) (int, error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cfg := l.cfg.Load()
-	if l.failure != nil || l.closed || cfg.Provisional || cfg.uploads() {
+	if l.health.failure != nil || l.health.closed || cfg.Provisional || cfg.uploads() {
 		return 0, nil
 	}
 	// The topic is tiered with uploads disabled, and still has remote segments. Deleting a local
@@ -82,18 +82,18 @@ func (l *Log) deleteSomeOldSegments(nowMs int64) (int, error) {
 		return 0, nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
-	if n == len(l.published.segments) && !l.space.Allows(space.Essential) {
+	if n == len(l.views.published.segments) && !l.host.space.Allows(space.Essential) {
 		n-- // deleting the active segment needs a new one, so the others must free some space first
 	}
 	if n == 0 {
 		return 0, nil
 	}
-	v := l.published
+	v := l.views.published
 	if n == len(v.segments) { // a log always has a segment, so start an empty one
 		if err := l.roll(v.end, nowMs, cfg); err != nil {
 			return 0, l.failOnError(err)
 		}
-		v = l.published
+		v = l.views.published
 	}
 	l.reportRemoval(Removal{Kind: SegmentDeletion, From: v.segments[0].Base, To: v.segments[n].Base, Reason: reason})
 	return n, l.failOnError(l.deleteFirstAndAdvanceStart(v, n))
@@ -109,7 +109,7 @@ func (l *Log) deleteFirstAndAdvanceStart(v view, n int) error {
 	return l.removeFirst(v, n)
 }
 
-// removeFirst deletes the first n segments, and leaves the log start offset as it is. flushMu and mu
+// removeFirst deletes the first n segments, and leaves the log start offset as it is. flushing.mu and mu
 // are held. It releases mu while it renames the segments that are flushed.
 func (l *Log) removeFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
@@ -119,11 +119,11 @@ func (l *Log) removeFirst(v view, n int) error {
 	// The producer snapshot at base is about to become the only source of the deleted segments'
 	// producer state. If the segment before it is not flushed yet, the snapshot's directory entry
 	// may not be durable, so sync the directory first.
-	if len(l.unsynced) > 0 && l.unsynced[0].Base < base {
+	if len(l.flushing.unsynced) > 0 && l.flushing.unsynced[0].Base < base {
 		if err := l.syncDir(); err != nil {
 			return err
 		}
-		flushed = max(v.find(l.unsynced[0].Base), 0)
+		flushed = max(v.find(l.flushing.unsynced[0].Base), 0)
 	}
 	if flushed > 0 {
 		if err := l.changeDirBesideAppends(func() error { return l.deleteFiles(v.segments[:flushed]) }); err != nil {
@@ -136,29 +136,29 @@ func (l *Log) removeFirst(v view, n int) error {
 }
 
 // changeDirBesideAppends releases mu while it renames or removes files that the log no longer lists.
-// flushMu stays held, so the log is not closed, moved or truncated meanwhile.
+// flushing.mu stays held, so the log is not closed, moved or truncated meanwhile.
 func (l *Log) changeDirBesideAppends(change func() error) error {
-	l.isChangingDir = true
+	l.removals.isChangingDir = true
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		l.isChangingDir = false
-		l.dirChanges++ // only now, because an append may have synced the directory in between
+		l.removals.isChangingDir = false
+		l.flushing.dirChanges++ // only now, because an append may have synced the directory in between
 	}()
 	return change()
 }
 
 // removeOldSnapshots removes the producer snapshots below the first segment. It does nothing until
 // the deletion of their segments is durable: if a crash brought a segment back without its
-// snapshot, the state of earlier producers would be lost. flushMu and mu are held. It releases mu
+// snapshot, the state of earlier producers would be lost. flushing.mu and mu are held. It releases mu
 // during the removals.
 func (l *Log) removeOldSnapshots() error {
-	n, _ := slices.BinarySearch(l.snapshots, l.published.segments[0].Base)
-	if n == 0 || l.dirChanges != l.dirChangesSynced {
+	n, _ := slices.BinarySearch(l.producers.snapshots, l.views.published.segments[0].Base)
+	if n == 0 || l.flushing.dirChanges != l.flushing.dirChangesSynced {
 		return nil
 	}
-	old := l.snapshots[:n]
-	l.snapshots = l.snapshots[n:]
+	old := l.producers.snapshots[:n]
+	l.producers.snapshots = l.producers.snapshots[n:]
 	return l.changeDirBesideAppends(func() error {
 		for _, offset := range old {
 			if err := l.unlinkSnapshot(offset); err != nil {
@@ -172,7 +172,7 @@ func (l *Log) removeOldSnapshots() error {
 // countDeletable returns how many segments at the start of the log can be deleted in one step, and
 // why. A segment with uncommitted records is never deleted.
 func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
-	v := l.published
+	v := l.views.published
 	excessBytes := int64(-1)
 	if cfg.Delete && cfg.RetentionBytes >= 0 {
 		excessBytes = v.bytes() - cfg.RetentionBytes
@@ -218,7 +218,7 @@ func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	if newestMs < 0 || s.EndsMidBatch {
 		newestMs = max(newestMs, s.ModifiedMs)
 	}
-	if l.isInFuture(newestMs, nowMs) && l.futureTimestampWarned.Swap(s.Base+1) != s.Base+1 {
+	if l.isInFuture(newestMs, nowMs) && l.removals.futureTimestampWarned.Swap(s.Base+1) != s.Base+1 {
 		l.logger.Warn("A future timestamp delays retention; check the producer's clock and message.timestamp.after.max.ms",
 			"partition", l.tp, "segment", s.Base, "timestamp", time.UnixMilli(newestMs).UTC().Format(time.RFC3339))
 	}

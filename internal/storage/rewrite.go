@@ -2,64 +2,82 @@ package storage
 
 import (
 	"math"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/storage/compaction"
 )
+
+// cleaningState is the cleaner's progress in a log.
+type cleaningState struct {
+	// mu is held for each step of the cleaner. Truncating and closing take it too, so that the segments
+	// do not change during a step.
+	mu          sync.Mutex
+	rewrite     *Rewrite // the cleaner's pass, or nil
+	truncations uint64   // counts truncations; written under Log.mu too
+	// cleanedOffset is the offset below which the log is compacted, or -1 if it has never been
+	// compacted.
+	cleanedOffset atomic.Int64
+	// paused stops compaction. It is set on the source and on the copy while a partition
+	// moves to another directory. If compaction removed a tombstone from the source before it was
+	// copied, the copy would keep the deleted value forever.
+	paused atomic.Bool
+}
 
 // Rewrite represents one pass of the cleaner over a log's sealed segments, which are all but the
 // active one. The pass works in short steps and locks the Rewrite for each. Truncating or closing
 // the log takes the same lock, and so waits for one step at most; it then invalidates the Rewrite.
 type Rewrite struct {
 	l           *Log
-	truncations uint64 // Log.truncations when the pass began
+	truncations uint64 // cleaningState.truncations when the pass began
 	abort       func() error
 }
 
 // BeginRewrite starts a pass, and returns its Rewrite in the locked state. If the log is closed
 // during the pass, abort is called with the Rewrite locked.
 func (l *Log) BeginRewrite(abort func() error) *Rewrite {
-	l.cleanMu.Lock()
-	r := &Rewrite{l: l, truncations: l.truncations, abort: abort}
-	if l.rewrite == nil && !l.Unusable() {
-		l.rewrite = r
+	l.cleaning.mu.Lock()
+	r := &Rewrite{l: l, truncations: l.cleaning.truncations, abort: abort}
+	if l.cleaning.rewrite == nil && !l.Unusable() {
+		l.cleaning.rewrite = r
 	}
 	return r
 }
 
 // IsOwner reports whether BeginRewrite has granted the log to this Rewrite. A log has one at a time:
 // the cleaner's, or that of a repair. The Rewrite must be locked.
-func (r *Rewrite) IsOwner() bool { return r.l.rewrite == r }
+func (r *Rewrite) IsOwner() bool { return r.l.cleaning.rewrite == r }
 
 // Lock begins a step. The log cannot be truncated or closed until Unlock.
-func (r *Rewrite) Lock() { r.l.cleanMu.Lock() }
+func (r *Rewrite) Lock() { r.l.cleaning.mu.Lock() }
 
 // Unlock ends a step.
-func (r *Rewrite) Unlock() { r.l.cleanMu.Unlock() }
+func (r *Rewrite) Unlock() { r.l.cleaning.mu.Unlock() }
 
 // Valid reports whether the pass may continue. It may not if the log has been truncated or closed
 // since BeginRewrite, or if cleaning is paused. The Rewrite must be locked.
 func (r *Rewrite) Valid() bool {
-	return r.l.rewrite == r && r.l.truncations == r.truncations && !r.l.CleaningPaused()
+	return r.l.cleaning.rewrite == r && r.l.cleaning.truncations == r.truncations && !r.l.CleaningPaused()
 }
 
 // End ends the pass. The Rewrite must be locked, and stays locked.
 func (r *Rewrite) End() {
-	if r.l.rewrite == r {
-		r.l.rewrite = nil
+	if r.l.cleaning.rewrite == r {
+		r.l.cleaning.rewrite = nil
 	}
 }
 
 // CleanedOffset returns the offset below which the log is compacted, or -1.
-func (l *Log) CleanedOffset() int64 { return l.cleanedOffset.Load() }
+func (l *Log) CleanedOffset() int64 { return l.cleaning.cleanedOffset.Load() }
 
 // SetCleanedOffset sets the offset below which the log is compacted.
-func (l *Log) SetCleanedOffset(offset int64) { l.cleanedOffset.Store(offset) }
+func (l *Log) SetCleanedOffset(offset int64) { l.cleaning.cleanedOffset.Store(offset) }
 
 // CleaningPaused reports whether PauseCleaning or SetDamaged is in effect.
-func (l *Log) CleaningPaused() bool { return l.cleaningPaused.Load() || l.damaged.Load() }
+func (l *Log) CleaningPaused() bool { return l.cleaning.paused.Load() || l.health.damaged.Load() }
 
 // ResumeCleaning undoes PauseCleaning.
-func (l *Log) ResumeCleaning() { l.cleaningPaused.Store(false) }
+func (l *Log) ResumeCleaning() { l.cleaning.paused.Store(false) }
 
 // ReportDiskError fails the log, which in turn takes its log directory offline.
 func (l *Log) ReportDiskError(err error) {
@@ -70,18 +88,18 @@ func (l *Log) ReportDiskError(err error) {
 
 // PauseCleaning stops the cleaner from compacting the log, and aborts a pass in progress.
 func (l *Log) PauseCleaning() {
-	l.cleanMu.Lock()
-	defer l.cleanMu.Unlock()
-	l.cleaningPaused.Store(true)
+	l.cleaning.mu.Lock()
+	defer l.cleaning.mu.Unlock()
+	l.cleaning.paused.Store(true)
 }
 
 // DescribeForCleaner returns what the cleaner needs to assess the log.
 func (l *Log) DescribeForCleaner(cfg *LogConfig) (compaction.Log, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
+	v := l.views.published
 	out := compaction.Log{
-		Start: l.start.Load(), End: v.end, Stable: l.LastStableOffset(), Checkpointed: l.cleanedOffset.Load(),
+		Start: l.start.Load(), End: v.end, Stable: l.LastStableOffset(), Checkpointed: l.cleaning.cleanedOffset.Load(),
 		MinLag: cfg.MinCompactionLagMs, MaxLag: cfg.MaxCompactionLagMs,
 	}
 	for i, s := range v.segments {
@@ -130,8 +148,8 @@ func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 func (l *Log) LastRecords() map[int64]compaction.LastRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := make(map[int64]compaction.LastRecord, len(l.producers.Entries))
-	for id, e := range l.producers.Entries {
+	out := make(map[int64]compaction.LastRecord, len(l.producers.state.Entries))
+	for id, e := range l.producers.state.Entries {
 		out[id] = compaction.LastRecord{Offset: e.LastOffset(), Epoch: e.Epoch}
 	}
 	return out

@@ -16,7 +16,7 @@ import (
 // maybeRoll starts a new segment if b does not fit into the active one, or if that is older than
 // segment.ms. mu is held.
 func (l *Log) maybeRoll(b record.Batch, nowMs int64, cfg *LogConfig) error {
-	v := &l.published // viewMu is not needed: only a holder of mu changes the view
+	v := &l.views.published // views.mu is not needed: only a holder of mu changes the view
 	s := v.active()
 	if err := l.ensureActiveScanned(v); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (l *Log) jitter(s *segment.Segment, cfg *LogConfig) int64 {
 
 // roll seals the active segment and starts a new one at base. mu is held.
 func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
-	v := l.published
+	v := l.views.published
 	old := v.active()
 	if old.Base == base {
 		return fmt.Errorf("roll segment %s: it is empty", old.Path(layout.LogSuffix))
@@ -102,12 +102,12 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	if err := old.Seal(); err != nil {
 		return err
 	}
-	l.unsynced = append(l.unsynced, old)
+	l.flushing.unsynced = append(l.flushing.unsynced, old)
 	if err := l.writeSnapshot(base); err != nil {
 		return err
 	}
 	next := segment.New(l.files, l.dir, base, nowMs)
-	l.dirChanges++
+	l.flushing.dirChanges++
 	if err := next.Create(cfg.SegmentLimits()); err != nil {
 		return err
 	}
@@ -138,17 +138,17 @@ func (l *Log) writeSnapshot(offset int64) error {
 	if err != nil {
 		return fmt.Errorf("create producer snapshot: %w", err)
 	}
-	l.dirChanges++
-	if i, found := slices.BinarySearch(l.snapshots, offset); !found {
-		l.snapshots = slices.Insert(l.snapshots, i, offset)
+	l.flushing.dirChanges++
+	if i, found := slices.BinarySearch(l.producers.snapshots, offset); !found {
+		l.producers.snapshots = slices.Insert(l.producers.snapshots, i, offset)
 	}
-	if _, err := f.WriteAt(l.producers.EncodeSnapshot(), 0); err != nil {
+	if _, err := f.WriteAt(l.producers.state.EncodeSnapshot(), 0); err != nil {
 		return errors.Join(fmt.Errorf("write producer snapshot %s: %w", path, err), f.Close())
 	}
 	if err := f.Sync(); err != nil {
 		return errors.Join(fmt.Errorf("sync producer snapshot %s: %w", path, err), f.Close())
 	}
-	l.snapshotOffset = offset
+	l.producers.snapshotOffset = offset
 	return f.Close()
 }
 

@@ -22,14 +22,14 @@ type Sealed struct {
 	HasAborted   bool  // the segment has a transaction index
 
 	segment     *segment.Segment
-	truncations uint64 // Log.truncations when the segment was described
+	truncations uint64 // cleaningState.truncations when the segment was described
 }
 
 // SealedAt returns the sealed segment that holds an offset, or nil.
 func (l *Log) SealedAt(offset int64) (*Sealed, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
+	v := l.views.published
 	i := v.find(offset)
 	if i < 0 || i == len(v.segments)-1 {
 		return nil, nil
@@ -40,7 +40,7 @@ func (l *Log) SealedAt(offset int64) (*Sealed, error) {
 	}
 	out := &Sealed{
 		Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s,
-		truncations: l.truncations,
+		truncations: l.cleaning.truncations,
 	}
 	out.Size, out.Next = v.bounds(i)
 	v.segments = v.segments[i+1:]
@@ -78,7 +78,7 @@ func (f *SealedFiles) Close() {
 func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncations != s.truncations {
+	if l.cleaning.truncations != s.truncations {
 		return nil, fmt.Errorf("the log of %s has been truncated", l.tp)
 	}
 	records, err := s.segment.Log.Acquire()

@@ -12,20 +12,20 @@ func (ld *loader) checkStart() {
 	if !ld.opts.CheckStart || len(epochs) == 0 || ld.opts.StartOffset <= epochs[0].Start {
 		return
 	}
-	ld.l.rejectedStart, ld.opts.StartOffset = ld.opts.StartOffset, epochs[0].Start
+	ld.l.loaded.rejectedStart, ld.opts.StartOffset = ld.opts.StartOffset, epochs[0].Start
 }
 
 // RejectedStart returns the checkpointed log start offset if loading has ignored it, and otherwise 0.
-func (l *Log) RejectedStart() int64 { return l.rejectedStart }
+func (l *Log) RejectedStart() int64 { return l.loaded.rejectedStart }
 
 // StartMoved reports whether AdvanceStart has moved the log start offset since StartCheckpoint. It is
 // always false without LogOptions.CheckStart.
-func (l *Log) StartMoved() bool { return l.startMoved.Load() }
+func (l *Log) StartMoved() bool { return l.removals.startMoved.Load() }
 
 // confirmStart makes the leader epochs on disk agree with a log start offset that is about to be
 // checkpointed. mu is held.
 func (l *Log) confirmStart(start int64) {
-	if l.checksStart && !l.closed && l.failure == nil {
+	if l.loaded.checksStart && !l.health.closed && l.health.failure == nil {
 		l.epochs.TruncateStart(start)
 		_ = l.failOnError(l.epochs.Flush()) // on an error, the log takes its directory offline
 	}

@@ -32,7 +32,7 @@ func (l *Log) reportRemoval(r Removal) {
 	r.TopicPartition = l.tp
 	l.logger.Debug("Removing records", "partition", l.tp, "kind", string(r.Kind),
 		"firstRemovedOffset", r.From, "lastRemovedOffset", r.To-1, "reason", r.Reason)
-	if l.onRemoval != nil && r.From < r.To {
-		l.onRemoval(r)
+	if l.host.onRemoval != nil && r.From < r.To {
+		l.host.onRemoval(r)
 	}
 }

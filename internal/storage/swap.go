@@ -24,12 +24,12 @@ func (l *Log) NewCleanedSegment(base, createdMs int64) *segment.Segment {
 // ReplaceSegments replaces the old segments with s, the completed segment that compaction has made
 // from them. A crash leaves either the old segments or the new one: the new one is durably renamed
 // to .swap before the old ones are deleted, and gets its final name only when their deletion is
-// durable. cleanMu is held.
+// durable. cleaning.mu is held.
 //
 // It fails with ErrCleaningAborted, or with a disk error, which fails the log.
 func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	if !l.hasSegments(old) {
 		return ErrCleaningAborted
 	}
@@ -67,7 +67,7 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 }
 
 // hasSegments reports whether the log still has the old segments, consecutively and before the
-// active segment. flushMu is held.
+// active segment. flushing.mu is held.
 func (l *Log) hasSegments(old []*segment.Segment) bool {
 	v := l.view()
 	i := slices.Index(v.segments, old[0])
@@ -78,7 +78,7 @@ func (l *Log) hasSegments(old []*segment.Segment) bool {
 func (l *Log) swapIn(s *segment.Segment, old []*segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
+	v := l.views.published
 	i := slices.Index(v.segments, old[0])
 	v.segments = slices.Replace(slices.Clone(v.segments), i, i+len(old), s)
 	l.publishRemoval(v)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
@@ -13,6 +14,18 @@ import (
 // This file holds what a log does for tiered storage (KIP-405). The log start offset and the leader
 // epochs of a tiered log cover its remote segments as well as its local ones. Package tiered
 // uploads the segments, and tells the log how far it has got.
+
+// tierState is what a log knows of its records in remote storage. Log.mu guards startIfTiered.
+type tierState struct {
+	// copied is the offset below which the local segments have been uploaded, or -1; see SetCopied.
+	copied atomic.Int64
+	// startIfTiered is the log start offset that applies if the topic turns out to be tiered. It is
+	// needed between loading the log and learning the topic's settings; see loader.tieredStart.
+	startIfTiered int64
+	// partitionStart is the leader's log start offset plus one, or 0 if it is unknown; see
+	// NotePartitionStart.
+	partitionStart atomic.Int64
+}
 
 // TierConfig holds the topic settings of tiered storage, with their defaults resolved.
 type TierConfig struct {
@@ -70,14 +83,14 @@ type Extent struct {
 	Start, LocalStart, End int64
 	Epochs                 []checkpoint.EpochStart
 
-	truncations uint64 // Log.truncations when the Extent was taken
+	truncations uint64 // cleaningState.truncations when the Extent was taken
 }
 
 // Extent returns the log's current extent.
 func (l *Log) Extent() Extent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Extent{l.start.Load(), l.LocalStartOffset(), l.published.end, l.epochs.All(), l.truncations}
+	return Extent{l.start.Load(), l.LocalStartOffset(), l.views.published.end, l.epochs.All(), l.cleaning.truncations}
 }
 
 // SetCopied notes that the segments below offset have been uploaded, which allows local retention
@@ -86,20 +99,20 @@ func (l *Log) Extent() Extent {
 func (l *Log) SetCopied(offset int64, extent Extent) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncations == extent.truncations && l.cfg.Load().Tier != nil {
-		l.copied.Store(offset)
+	if l.cleaning.truncations == extent.truncations && l.cfg.Load().Tier != nil {
+		l.tier.copied.Store(offset)
 	}
 }
 
 // Copied returns the offset last given to SetCopied. It returns -1 before the first call, and after
 // a truncation.
-func (l *Log) Copied() int64 { return l.copied.Load() }
+func (l *Log) Copied() int64 { return l.tier.copied.Load() }
 
 // BytesFrom returns the size of the local batches that end above an offset.
 func (l *Log) BytesFrom(offset int64) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.published
+	v := l.views.published
 	v.segments = v.segments[max(v.find(offset), 0):]
 	if offset <= v.segments[0].Base {
 		return v.bytes(), nil
@@ -129,7 +142,7 @@ func (s *Sealed) BytesBelow(offset int64) (int64, error) {
 func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncations != extent.truncations || l.closed {
+	if l.cleaning.truncations != extent.truncations || l.health.closed {
 		return nil
 	}
 	l.epochs.Replace(append(epochs, l.epochs.All()...))
@@ -140,17 +153,17 @@ func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, extent Extent) error
 // log start offset can be higher: while a topic is not tiered, each replica applies retention by
 // itself, and starts at its own first segment.
 func (l *Log) NotePartitionStart(offset int64) {
-	if offset >= l.partitionStart.Load() {
-		l.partitionStart.Store(offset + 1)
+	if offset >= l.tier.partitionStart.Load() {
+		l.tier.partitionStart.Store(offset + 1)
 	}
 }
 
 // PartitionStart returns the highest offset given to NotePartitionStart, or -1.
-func (l *Log) PartitionStart() int64 { return l.partitionStart.Load() - 1 }
+func (l *Log) PartitionStart() int64 { return l.tier.partitionStart.Load() - 1 }
 
 // ForgetPartitionStart clears the offset from NotePartitionStart. It is called when the replica
 // becomes leader, because its own log start offset is then the partition's.
-func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
+func (l *Log) ForgetPartitionStart() { l.tier.partitionStart.Store(0) }
 
 // ExtendStart lowers the log start offset to start, so that the log includes earlier records that
 // are in remote storage. epochs are the leader epochs of those records. It does nothing if the log
@@ -158,7 +171,7 @@ func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
 // leader's log start offset.
 func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
-	if l.truncations != extent.truncations || l.closed || l.start.Load() != extent.Start ||
+	if l.cleaning.truncations != extent.truncations || l.health.closed || l.start.Load() != extent.Start ||
 		start < l.PartitionStart() || l.cfg.Load().Tier == nil {
 		l.mu.Unlock()
 		return nil
@@ -168,18 +181,18 @@ func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Ex
 	l.start.Store(start)
 	err := l.failOnError(l.epochs.Flush())
 	l.mu.Unlock()
-	if err != nil || l.onCheckpointsStale == nil {
+	if err != nil || l.host.onCheckpointsStale == nil {
 		return err
 	}
-	return l.onCheckpointsStale()
+	return l.host.onCheckpointsStale()
 }
 
 // setStart sets the start offset of a loaded log.
 func (ld *loader) setStart() {
 	start := max(ld.opts.StartOffset, ld.segments[0].Base)
-	ld.l.startIfTiered = ld.tieredStart()
+	ld.l.tier.startIfTiered = ld.tieredStart()
 	if ld.opts.Config.Tier != nil {
-		start = ld.l.startIfTiered
+		start = ld.l.tier.startIfTiered
 	}
 	ld.l.start.Store(start)
 }
@@ -207,10 +220,10 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	defer l.mu.Unlock()
 	cfg, start := l.cfg.Load(), l.start.Load()
 	if cfg.Provisional {
-		start = min(start, l.startIfTiered)
+		start = min(start, l.tier.startIfTiered)
 	}
-	l.startMoved.Store(false)
-	needed = cfg.Tier != nil || start != l.published.segments[0].Base || l.isChangingDir
+	l.removals.startMoved.Store(false)
+	needed = cfg.Tier != nil || start != l.views.published.segments[0].Base || l.removals.isChangingDir
 	if needed {
 		l.confirmStart(start)
 	}
@@ -223,15 +236,15 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 func (l *Log) configure(cfg LogConfig) {
 	switch old := l.cfg.Swap(&cfg); {
 	case cfg.Provisional:
-		l.startIfTiered = l.start.Load()
+		l.tier.startIfTiered = l.start.Load()
 	case old.Provisional && cfg.Tier != nil:
-		l.start.Store(min(l.start.Load(), l.startIfTiered))
+		l.start.Store(min(l.start.Load(), l.tier.startIfTiered))
 	case old.Tier != nil && cfg.Tier == nil:
-		l.copied.Store(-1)
+		l.tier.copied.Store(-1)
 		l.start.Store(l.LocalStartOffset())
 		l.epochs.TruncateStart(l.start.Load())
-		if l.onDirty != nil {
-			l.onDirty(l)
+		if l.host.onDirty != nil {
+			l.host.onDirty(l)
 		}
 	}
 }
@@ -262,22 +275,22 @@ func (l *Log) checkpointStart() (durableStart int64, err error) {
 	switch {
 	case len(segments) == 1 || segments[1].Base > start:
 		return 0, nil
-	case l.onCheckpointsStale == nil:
+	case l.host.onCheckpointsStale == nil:
 		return start, nil
 	}
-	return start, l.onCheckpointsStale()
+	return start, l.host.onCheckpointsStale()
 }
 
 // deleteCopiedSegment deletes the first segment if it is below durableStart, the checkpointed log
 // start offset, or if it is both uploaded and past local retention.
 func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	cfg, v := l.cfg.Load(), l.published
+	cfg, v := l.cfg.Load(), l.views.published
 	size, end := v.bounds(0)
-	if l.failure != nil || l.closed || cfg.Tier == nil || end > l.highWatermark.Load() {
+	if l.health.failure != nil || l.health.closed || cfg.Tier == nil || end > l.highWatermark.Load() {
 		return false, nil
 	}
 	pastRetention := l.breachesLocalRetention(v, cfg.Tier, nowMs)
@@ -288,7 +301,7 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 		return false, err
 	}
 	belowDurableStart := end <= min(durableStart, l.start.Load())
-	if !belowDurableStart && (end <= l.start.Load() || !pastRetention || end > l.copied.Load()) {
+	if !belowDurableStart && (end <= l.start.Load() || !pastRetention || end > l.tier.copied.Load()) {
 		return false, nil
 	}
 	// Write the leader epochs first, because recovery can rebuild them only from local segments.
@@ -333,7 +346,7 @@ type Prefix struct {
 func (l *Log) RemotePrefix() (Prefix, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	base := l.published.segments[0].Base
+	base := l.views.published.segments[0].Base
 	snapshot, err := l.producersAt(base)
 	return Prefix{l.start.Load(), base, l.epochs.All(), snapshot}, err
 }
@@ -355,7 +368,7 @@ func (l *Log) RestartAfter(p Prefix) error {
 		s := segment.New(l.files, l.dir, p.End, l.env.Now().UnixMilli())
 		l.start.Store(p.Start)
 		l.highWatermark.Store(p.End)
-		l.recoveryPoint.Store(min(l.recoveryPoint.Load(), p.End))
+		l.flushing.recoveryPoint.Store(min(l.flushing.recoveryPoint.Load(), p.End))
 		l.publishRemoval(view{segments: []*segment.Segment{s}, end: p.End})
 		if err := l.removeLast(v.segments, -1); err != nil {
 			return err
@@ -363,13 +376,13 @@ func (l *Log) RestartAfter(p Prefix) error {
 		if err := l.writePrefix(p); err != nil {
 			return err
 		}
-		l.dirChanges++
+		l.flushing.dirChanges++
 		return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.syncDir())
 	})
 }
 
 func (l *Log) writePrefix(p Prefix) error {
-	if err := l.producers.LoadSnapshot(p.Snapshot, env.ExpiryTime(l.env).UnixMilli()); err != nil {
+	if err := l.producers.state.LoadSnapshot(p.Snapshot, env.ExpiryTime(l.env).UnixMilli()); err != nil {
 		return err
 	}
 	l.updateFirstUnstable()

@@ -6,11 +6,28 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
+
+// removalState belongs to truncation and retention. Log.mu guards markers and isChangingDir.
+type removalState struct {
+	// unlinkMu is held while *.deleted files are removed. Each step of retention has its own timer
+	// for that, and on a slow disk each would otherwise block a thread.
+	unlinkMu sync.Mutex
+	// markers names the files that tell the next start that a removal may not be durable yet; see
+	// markRemovalPending.
+	markers       []string
+	isChangingDir bool        // during changeDirBesideAppends, when deleted segments may still have their files
+	startMoved    atomic.Bool // see StartMoved
+	// futureTimestampWarned is the base offset, plus one, of the last segment for which retention
+	// has warned of a future timestamp.
+	futureTimestampWarned atomic.Int64
+}
 
 // TruncateTo removes all records at or above offset, including the whole of a batch that spans it.
 // The removal is durable, because a crash must not bring old records back among new ones.
@@ -37,37 +54,37 @@ func (l *Log) TruncateTo(offset int64) error {
 // point would make recovery skip appends that were never synced, and too high a log start offset
 // would hide them.
 func (l *Log) runTruncation(truncate func(v view) error) error {
-	l.cleanMu.Lock()
-	defer l.cleanMu.Unlock()
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
+	l.cleaning.mu.Lock()
+	defer l.cleaning.mu.Unlock()
+	l.flushing.mu.Lock()
+	defer l.flushing.mu.Unlock()
 	l.mu.Lock()
-	if l.failure != nil || l.closed {
+	if l.health.failure != nil || l.health.closed {
 		defer l.mu.Unlock()
 		return l.closedError()
 	}
-	l.truncations++
-	l.copied.Store(-1)
-	start, oldEnd := l.start.Load(), l.published.end
+	l.cleaning.truncations++
+	l.tier.copied.Store(-1)
+	start, oldEnd := l.start.Load(), l.views.published.end
 	err := l.unlinkJournal()
 	if err == nil {
-		err = truncate(l.published)
+		err = truncate(l.views.published)
 	}
-	if err == nil && l.published.end < oldEnd {
+	if err == nil && l.views.published.end < oldEnd {
 		err = l.trimHistory()
 	}
 	if err == nil {
 		err = l.clearRemovalMarkers()
 	}
 	err = l.failOnError(err)
-	checkpointsStale := l.recoveryPoint.Load() < l.checkpointedRecoveryPoint.Load() || l.start.Load() < start
-	if end := l.published.end; end < l.cleanedOffset.Load() {
-		l.cleanedOffset.Store(end)
+	checkpointsStale := l.flushing.recoveryPoint.Load() < l.flushing.checkpointedRecoveryPoint.Load() || l.start.Load() < start
+	if end := l.views.published.end; end < l.cleaning.cleanedOffset.Load() {
+		l.cleaning.cleanedOffset.Store(end)
 		checkpointsStale = true
 	}
 	l.mu.Unlock()
-	if err == nil && checkpointsStale && l.onCheckpointsStale != nil {
-		err = l.onCheckpointsStale()
+	if err == nil && checkpointsStale && l.host.onCheckpointsStale != nil {
+		err = l.host.onCheckpointsStale()
 	}
 	return err
 }
@@ -77,26 +94,26 @@ func (l *Log) runTruncation(truncate func(v view) error) error {
 // failure could still undo it. The marker tells that process to sync before it appends. The marker
 // itself needs no fsync, because after a power failure whatever is visible is also durable.
 func (l *Log) markRemovalPending() error {
-	if slices.Contains(l.removalMarkers, layout.CutMark) {
+	if slices.Contains(l.removals.markers, layout.CutMark) {
 		return nil
 	}
 	f, err := l.fsys.Open(l.path(layout.CutMark), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return fmt.Errorf("create truncation marker: %w", err)
 	}
-	l.removalMarkers = append(l.removalMarkers, layout.CutMark)
+	l.removals.markers = append(l.removals.markers, layout.CutMark)
 	return f.Close()
 }
 
 // clearRemovalMarkers deletes the marker files, once the removals that they stand for are durable.
 // mu is held.
 func (l *Log) clearRemovalMarkers() error {
-	for _, name := range l.removalMarkers {
+	for _, name := range l.removals.markers {
 		if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	l.removalMarkers = nil
+	l.removals.markers = nil
 	return nil
 }
 
@@ -120,7 +137,7 @@ func (l *Log) truncate(v view, offset int64) error {
 	l.reportRemoval(Removal{Kind: Truncation, From: end, To: v.end, Reason: reasonDiverged})
 	l.start.Store(min(l.start.Load(), end))
 	l.highWatermark.Store(min(l.highWatermark.Load(), end))
-	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), end))
+	l.flushing.recoveryPoint.Store(min(l.flushing.recoveryPoint.Load(), end))
 	l.publishRemoval(view{segments: slices.Clone(v.segments[:lastKept+1]), size: position, end: end})
 	if err := l.removeLast(v.segments[lastKept+1:], end); err != nil {
 		return err
@@ -152,13 +169,13 @@ func (l *Log) removeLast(segments []*segment.Segment, end int64) error {
 
 // syncDir fsyncs the log's directory if it has unsynced changes. mu is held.
 func (l *Log) syncDir() error {
-	if l.dirChanges == l.dirChangesSynced {
+	if l.flushing.dirChanges == l.flushing.dirChangesSynced {
 		return nil
 	}
 	if err := l.fsys.SyncDir(l.dir); err != nil {
 		return fmt.Errorf("sync directory %s: %w", l.dir, err)
 	}
-	l.dirChangesSynced = l.dirChanges
+	l.flushing.dirChangesSynced = l.flushing.dirChanges
 	return nil
 }
 
@@ -170,7 +187,7 @@ func (l *Log) shortenSegment(s *segment.Segment, size, firstRemoved int64) error
 		return err
 	}
 	if copied { // readers had the file open, so a shortened copy was renamed over it
-		l.dirChanges++
+		l.flushing.dirChanges++
 		if err := l.syncDir(); err != nil {
 			return err
 		}
@@ -183,7 +200,7 @@ func (l *Log) shortenSegment(s *segment.Segment, size, firstRemoved int64) error
 	}
 	// The transaction index may have been created since the directory was last synced. Count a
 	// change, so that the next flush or the close syncs the directory.
-	l.dirChanges++
+	l.flushing.dirChanges++
 	s.SetFileSize(size)
 	if size == 0 {
 		s.FirstTimestamp, s.SinceIndexed, s.MaxTimestamp = -1, 0, index.TimeEntry{Timestamp: -1, Offset: s.Base}
@@ -201,39 +218,39 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 // restartAt removes all segments, leader epochs and producer state, and starts an empty log at
 // offset.
 func (l *Log) restartAt(offset int64, reason string) error {
-	l.reportRemoval(Removal{Kind: Truncation, From: l.LocalStartOffset(), To: l.published.end, Reason: reason})
+	l.reportRemoval(Removal{Kind: Truncation, From: l.LocalStartOffset(), To: l.views.published.end, Reason: reason})
 	if err := l.markRemovalPending(); err != nil {
 		return err
 	}
-	old := l.published.segments
+	old := l.views.published.segments
 	s := segment.New(l.files, l.dir, offset, l.env.Now().UnixMilli())
 	l.start.Store(offset)
 	l.highWatermark.Store(offset)
-	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), offset))
+	l.flushing.recoveryPoint.Store(min(l.flushing.recoveryPoint.Load(), offset))
 	l.publishRemoval(view{segments: []*segment.Segment{s}, end: offset})
 	l.epochs.Clear()
-	l.producers.Reset()
-	l.snapshotOffset = -1
+	l.producers.state.Reset()
+	l.producers.snapshotOffset = -1
 	l.updateFirstUnstable()
 	if err := l.removeLast(old, -1); err != nil {
 		return err
 	}
-	l.dirChanges++
+	l.flushing.dirChanges++
 	return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.epochs.Flush(), l.syncDir())
 }
 
-// removeSegments deletes segments that the published view no longer has. mu and flushMu are held.
+// removeSegments deletes segments that the published view no longer has. mu and flushing.mu are held.
 func (l *Log) removeSegments(segments []*segment.Segment) error {
 	if len(segments) == 0 {
 		return nil
 	}
-	l.dirChanges++
-	l.unsynced = slices.DeleteFunc(l.unsynced, func(s *segment.Segment) bool { return slices.Contains(segments, s) })
+	l.flushing.dirChanges++
+	l.flushing.unsynced = slices.DeleteFunc(l.flushing.unsynced, func(s *segment.Segment) bool { return slices.Contains(segments, s) })
 	return l.deleteFiles(segments)
 }
 
 // deleteFiles renames the segments' files to *.deleted now, and removes them after
-// file.delete.delay.ms, or when the disk is full. flushMu is held.
+// file.delete.delay.ms, or when the disk is full. flushing.mu is held.
 func (l *Log) deleteFiles(segments []*segment.Segment) error {
 	for _, s := range segments {
 		l.logger.Debug("Deleting segment", "partition", l.tp, "baseOffset", s.Base, "bytes", s.Size.Load())
@@ -242,9 +259,9 @@ func (l *Log) deleteFiles(segments []*segment.Segment) error {
 		}
 	}
 	segments = slices.Clone(segments)
-	l.space.RemoveAfter(l.env, l.cfg.Load().DeleteDelay, func() {
-		l.unlinkMu.Lock()
-		defer l.unlinkMu.Unlock()
+	l.host.space.RemoveAfter(l.env, l.cfg.Load().DeleteDelay, func() {
+		l.removals.unlinkMu.Lock()
+		defer l.removals.unlinkMu.Unlock()
 		for _, s := range segments {
 			if err := s.RemoveMarked(); err != nil {
 				l.logger.Warn("Cannot remove the files of a deleted segment; the next start will retry",
@@ -257,7 +274,7 @@ func (l *Log) deleteFiles(segments []*segment.Segment) error {
 
 // removeSnapshots removes the producer snapshots whose offsets match.
 func (l *Log) removeSnapshots(match func(offset int64) bool) error {
-	for _, o := range slices.Clone(l.snapshots) {
+	for _, o := range slices.Clone(l.producers.snapshots) {
 		if !match(o) {
 			continue
 		}
@@ -268,7 +285,7 @@ func (l *Log) removeSnapshots(match func(offset int64) bool) error {
 	return nil
 }
 
-// unlinkSnapshot removes a producer snapshot's file, without updating l.snapshots.
+// unlinkSnapshot removes a producer snapshot's file, without updating l.producers.snapshots.
 func (l *Log) unlinkSnapshot(offset int64) error {
 	err := l.fsys.Remove(l.path(layout.OffsetName(offset, layout.SnapshotSuffix)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -281,7 +298,7 @@ func (l *Log) removeSnapshot(offset int64) error {
 	if err := l.unlinkSnapshot(offset); err != nil {
 		return err
 	}
-	l.dirChanges++
-	l.snapshots = slices.DeleteFunc(l.snapshots, func(o int64) bool { return o == offset })
+	l.flushing.dirChanges++
+	l.producers.snapshots = slices.DeleteFunc(l.producers.snapshots, func(o int64) bool { return o == offset })
 	return nil
 }
