@@ -11,7 +11,7 @@
 //
 // Start reading at log.go, then append.go, read.go and load.go. This package builds on its
 // subpackages layout, filecache, index, checkpoint, producer and segment. The subpackages cleaner
-// and logdir build on it. Lock order: Log.cleaning.mu, Log.flushing.mu, Log.mu, then indexes and files.
+// and logdir build on it.
 //
 // Sources: KIP-32, KIP-98 (producer state), KIP-101 and KIP-279 (leader epochs), KIP-107 (log start
 // offset), KIP-516 (partition.metadata).
