@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 )
 
-// Settings are the effective ottla.balancer.* settings of a node. docs/continuous-balancing.md describes them.
+// Settings are the effective ottla.balancer.* settings of a node. docs/rebalancing.md describes them.
 type Settings struct {
 	Enabled        bool
 	Interval       time.Duration
