@@ -103,6 +103,9 @@ func (p *Partition) drainForReassignment(joining *isr.Follower) bool {
 	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.ext.gate.Needed()
 }
 
+// acksAllTopics are the internal topics, which only brokers write to, always with acks=all.
+var acksAllTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"}
+
 // logLostAcknowledged warns if a truncation has discarded records that this broker has acknowledged, or
 // may have before a crash. The caller holds mu.
 func (p *Partition) logLostAcknowledged(newEnd int64) {
@@ -115,6 +118,10 @@ func (p *Partition) logLostAcknowledged(newEnd int64) {
 	if acknowledged > 0 {
 		logger.Warn("Discarded records that were accepted with acks=1 or acks=0, because the new leader lacks them; " +
 			"use acks=all to survive a leader change")
+		return
+	}
+	if slices.Contains(acksAllTopics, p.Topic) {
+		logger.Info("Discarded records from before a crash that the new leader lacks")
 		return
 	}
 	logger.Warn("Discarded records from before a crash that the new leader lacks; any that were written with acks=1 are lost")

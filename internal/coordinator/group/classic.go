@@ -397,7 +397,7 @@ func (g *classicGroup) validateMember(memberID string, instanceID *string, opera
 		case !ok:
 			return kerr.UnknownMemberId
 		case existing != memberID:
-			g.logger().Info("Fenced a static member, because another member has taken over its instance id", "memberId", memberID,
+			g.logger().Info("Fenced a request of a static member, because it lacks the current member id of that instance", "memberId", memberID,
 				"instanceId", *instanceID, "currentMemberId", existing, "request", operation)
 			return kerr.FencedInstanceId
 		}

@@ -191,7 +191,8 @@ func (s *shard) abortTimedOut() {
 	for _, id := range s.whereOpen(func(t transaction) bool { return t.timedOut(now) }) {
 		s.run(&operation{id: id, newID: -1, step: abort, done: func(_ transaction, err error) {
 			if err != nil {
-				s.rt.Logger().Warn("Could not abort a transaction that timed out", "transactionalId", id, "error", err)
+				s.rt.Logger().Warn("Could not abort a transaction that timed out; the coordinator retries while it is open",
+					"transactionalId", id, "retryAfter", s.svc.cfg.AbortInterval, "error", err)
 				return
 			}
 			s.rt.Logger().Info("Aborted a transaction that timed out", "transactionalId", id)

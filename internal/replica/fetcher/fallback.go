@@ -98,8 +98,8 @@ func (f *fetcher) checkStreamFailures() {
 	}
 	f.streamFailures.count = 0
 	if f.m.fallbacks.begin(f.id.leader, f.m.env.Monotonic()) {
-		f.m.env.Logger().Warn("Replicating with Fetch, because streams from the leader keep failing; if a proxy between the brokers "+
-			"expects one response for each request, bypass it or set ottla.replica.streaming.enable=false",
+		f.m.env.Logger().Warn("Replicating with Fetch, because streams from the leader keep failing; the follower tries again later, "+
+			"so act only if this outlasts a network fault: bypass any proxy between the brokers, or set ottla.replica.streaming.enable=false",
 			"leader", f.id.leader, "address", f.client.Addr(), "error", f.streamFailures.last)
 	}
 }
