@@ -297,7 +297,9 @@ func TestPromotionOnlyWarnsOfALocalGroupThatTheSourceRefuses(t *testing.T) {
 func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
 	for _, accepts := range []bool{false, true} {
 		r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
-		r.must(r.src.createTopic("t", 1, 2, "min.insync.replicas=2"))
+		_, err := r.src.request(r.src.broker(1), createOn("t", []int32{1, 2}), 7)
+		r.must(err)
+		r.must(r.setTopicConfig(r.src, "t", "min.insync.replicas", "2"))
 		r.produce(r.src, "t", "a=1")
 		r.must(r.create(r.spec("t")))
 		r.must(r.src.Shutdown(r.src.broker(2)))

@@ -152,7 +152,7 @@ func TestMirrorBetweenTieredTopics(t *testing.T) {
 	r.must(r.dst.Shutdown(absent))
 	r.fillSource(10)
 	r.must(r.deleteRecords(r.src, "t", 35))
-	r.must(r.do(protocol.MirrorResume))
+	r.await(func() error { return r.do(protocol.MirrorResume) }) // it asks a random broker
 	r.awaitRemote(r.dst, 40)
 	r.dst.Restart(absent)
 	r.RunUntil(time.Minute, r.dst.allRunning)
