@@ -261,8 +261,8 @@ func (n *Node) deriveAdvertised() []error {
 			continue // listens, but is told to nobody
 		}
 		switch wildcard := l.Host == "0.0.0.0" || l.Host == "::"; {
-		case wildcard && n.IsControllerListener(l.Name):
-			l.Host = "" // the machine's own name
+		case (wildcard || l.Host == "") && n.IsControllerListener(l.Name):
+			l.Host, l.Port = n.defaultControllerAddress(l)
 		case wildcard:
 			problems = append(problems, errors.New("a listener on 0.0.0.0 would be advertised with that address, "+
 				"to which clients cannot connect; give it a host name in advertised.listeners"))
@@ -270,6 +270,18 @@ func (n *Node) deriveAdvertised() []error {
 		n.AdvertisedListeners = append(n.AdvertisedListeners, l)
 	}
 	return problems
+}
+
+// defaultControllerAddress returns what to advertise for a controller listener on all interfaces. For the first one, that
+// is the node's entry in controller.quorum.voters, by which the others know it. An empty host stands for the machine's name.
+func (n *Node) defaultControllerAddress(l Listener) (host string, port int) {
+	voters, _ := ParseVoters(n.List("controller.quorum.voters")) // deriveQuorum reports the error
+	for _, v := range voters {
+		if v.ID == n.NodeID && l.Name == n.ControllerListeners[0] && v.Host != "0.0.0.0" && v.Host != "::" {
+			return v.Host, v.Port
+		}
+	}
+	return "", l.Port
 }
 
 func (n *Node) deriveInterBroker(brokerListeners []string) []error {
