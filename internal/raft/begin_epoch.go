@@ -47,6 +47,11 @@ func (q *Quorum) handleBeginEpoch(version int16, req *protocol.BeginQuorumEpochR
 		return beginEpochError(kerr.InvalidRequest.Code)
 	}
 	p := &req.Topics[0].Partitions[0]
+	admitted := q.admitSender(req.VoterId, p.VoterDirectoryId)
+	if !admitted {
+		q.stopSecondQuorum()
+		return beginEpochError(kerr.InconsistentClusterId.Code)
+	}
 	code := q.checkVoterRequest(p.LeaderId, p.LeaderEpoch)
 	if code == 0 {
 		var endpoints []Endpoint

@@ -23,9 +23,10 @@ const (
 // diagnostics limits how often the node logs why it has no leader. It is reset when a fetch
 // succeeds, and when this node stops being the leader.
 type diagnostics struct {
-	loggedWrongCluster bool
-	loggedDuplicateID  bool
-	loggedSecondLeader bool
+	loggedWrongCluster  bool
+	loggedDuplicateID   bool
+	loggedSecondLeader  bool
+	loggedEarlierQuorum bool
 
 	lastErrors   map[string]error // by address
 	failingSince time.Duration    // time of the first failure, on the monotonic clock

@@ -51,6 +51,12 @@ func (q *Quorum) handleEndEpoch(version int16, req *protocol.EndQuorumEpochReque
 		return endEpochError(kerr.InvalidRequest.Code)
 	}
 	p := &req.Topics[0].Partitions[0]
+	for _, c := range p.PreferredCandidates {
+		admitted := q.admitSender(c.CandidateId, c.CandidateDirectoryId)
+		if !admitted {
+			return endEpochError(kerr.InconsistentClusterId.Code)
+		}
+	}
 	code := q.checkVoterRequest(p.LeaderId, p.LeaderEpoch)
 	if code == 0 {
 		endpoints := q.endpointsOf(p.LeaderId)

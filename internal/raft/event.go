@@ -105,6 +105,7 @@ func (q *Quorum) Handle(ev Event) {
 		panic(fmt.Sprintf("raft: no handler for %T", ev))
 	}
 	q.currentEvent = nil
+	q.storeHighWatermark()
 	q.maybeCompleteShutdown()
 	q.checkInvariants(ev)
 	q.publish()

@@ -53,7 +53,8 @@ func fetchError(code int16) *rpc.FetchReply {
 }
 
 func (q *Quorum) onFetchRequest(ev fetchRequest) {
-	if !q.sameCluster(ev.req.ClusterId) {
+	admitted := q.sameCluster(ev.req.ClusterId) && q.admitSender(q.cfg.NodeID, ev.req.KnownDirectory(q.cfg.NodeID))
+	if !admitted {
 		ev.respond(fetchError(kerr.InconsistentClusterId.Code))
 		return
 	}

@@ -126,7 +126,7 @@ type snapshotDownload struct {
 // the follower already has that snapshot, it installs it at once. An error means that the leader's
 // response is invalid; a disk error stops the quorum instead.
 func (q *Quorum) startDownload(f *followerState, id SnapshotID) error {
-	if floor := max(q.highWatermark, q.raftLog.SnapshotEndOffset()); id.EndOffset < floor {
+	if floor := q.committedOffset(); id.EndOffset < floor {
 		return fmt.Errorf("snapshot %s ends below the high watermark %d", id, floor)
 	}
 	if q.raftLog.HasSnapshot(id) && id != snapshot.BootstrapID {

@@ -60,6 +60,9 @@ func (q *Quorum) enterFollower(e quorumstate.Election, endpoints []Endpoint) {
 // enterFollowerWithTimeout is enterFollower with a custom fetch timeout, which applies until the
 // first successful fetch.
 func (q *Quorum) enterFollowerWithTimeout(e quorumstate.Election, endpoints []Endpoint, timeout time.Duration) {
+	if q.isAboutToFound() {
+		q.giveUpFounding()
+	}
 	f := &followerState{fetchDeadline: q.env.Monotonic() + timeout}
 	q.transition(f, e, endpoints, writeQuorumState)
 	if q.stopped {
@@ -151,6 +154,7 @@ func (q *Quorum) fetchFrom(to destination) {
 	req.ReplicaState.ReplicaId = q.cfg.NodeID
 	req.MaxWaitMs = int32(maxFetchWait / time.Millisecond)
 	req.MinBytes = 1
+	req.SetKnownVoters(q.knownVoters())
 	req.MaxBytes = int32(q.cfg.FetchMaxBytes)
 	p := protocol.NewFetchRequestFetchPartition()
 	p.CurrentLeaderEpoch = q.election.Epoch
@@ -331,9 +335,8 @@ func (q *Quorum) truncateDiverged(end raftlog.OffsetAndEpoch) error {
 	if to >= q.raftLog.EndOffset() {
 		return fmt.Errorf("diverging epoch %d at offset %d leaves nothing to truncate", end.Epoch, end.Offset)
 	}
-	if floor := max(q.highWatermark, q.raftLog.SnapshotEndOffset()); to < floor {
-		q.fault(fmt.Errorf("the leader of epoch %d requires truncation to offset %d, below the high watermark %d",
-			q.election.Epoch, to, floor))
+	if floor := q.committedOffset(); to < floor {
+		q.refuseTruncation(to, floor)
 		return nil
 	}
 	oldEnd := q.raftLog.EndOffset()

@@ -20,7 +20,10 @@ func (q *Quorum) onStart() {
 	}
 	e, voters := q.election, q.voters()
 	self := q.cfg.key()
+	listensFirst := q.cfg.AutoJoin && q.isAboutToFound() && e.Epoch == 0
 	switch lastLogEpoch := q.raftLog.LastEpoch(); {
+	case listensFirst:
+		q.listenBeforeFounding()
 	case e.Epoch < lastLogEpoch:
 		q.logger.Warn("The quorum-state file is behind the metadata log; check whether it was lost or restored",
 			"dir", q.raftLog.Dir(), "storedEpoch", e.Epoch, "logEpoch", lastLogEpoch)
@@ -51,7 +54,7 @@ func (q *Quorum) onStart() {
 	if q.stopped {
 		return
 	}
-	if q.cfg.Voter && voters.IsOnlyVoter(self) {
+	if q.cfg.Voter && voters.IsOnlyVoter(self) && !listensFirst {
 		switch q.state.(type) {
 		case *unattachedState, *followerState, *resignedState:
 			q.transitionToProspective()
@@ -118,7 +121,7 @@ func (q *Quorum) completeShutdown() {
 	if q.retentionTimer != nil {
 		q.retentionTimer.Stop()
 	}
-	if err := errors.Join(q.raftLog.Flush(), q.raftLog.Close()); err != nil {
+	if err := errors.Join(q.raftLog.Flush(), q.raftLog.Close(), q.highWatermarkFile.Close()); err != nil {
 		q.logger.Error("Cannot close the metadata log", "dir", q.raftLog.Dir(), "error", err)
 	}
 	if q.net != nil {

@@ -3,7 +3,6 @@ package raft
 import (
 	"fmt"
 
-	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"
@@ -195,16 +194,9 @@ func (q *Quorum) deliverSnapshot(l *listenerContext) error {
 		q.awaitListener(l)
 		return nil
 	}
-	var records []metadata.Versioned
-	for {
-		b, ok, err := r.Next()
-		if err != nil {
-			return err
-		}
-		if !ok {
-			break
-		}
-		records = append(records, b.Records...)
+	records, err := r.ReadAll()
+	if err != nil {
+		return err
 	}
 	l.nextOffset = 0
 	l.recordListener.HandleLoadBootstrap(records)

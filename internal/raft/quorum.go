@@ -22,9 +22,10 @@ type Quorum struct {
 	queue  env.Queue
 	net    transport
 
-	raftLog     *raftlog.Log
-	history     *voterset.History
-	accumulator *batchAccumulator
+	raftLog           *raftlog.Log
+	highWatermarkFile *raftlog.HighWatermarkFile // see committed.go
+	history           *voterset.History
+	accumulator       *batchAccumulator
 
 	// Only code on the queue may use the following fields, up to and including steps.
 
@@ -55,6 +56,7 @@ type Quorum struct {
 
 	bootstrapCursor int             // 1-based index of the bootstrap server that was tried last; 0 at first
 	fetchesInFlight map[string]bool // by address; includes fetches that were sent in an earlier state
+	isFounder       bool            // see founder.go
 	wasVoter        bool            // this replica has been seen in a committed voter set
 
 	lastChecked  checkedState // what checkInvariants saw after the previous event
@@ -118,6 +120,10 @@ func open(e env.Env, cfg Config, segments raftlog.Segments) (*Quorum, error) {
 	if err := q.loadHistory(); err != nil {
 		return nil, err
 	}
+	if err := q.loadFounder(); err != nil {
+		return nil, err
+	}
+	q.highWatermarkFile = raftlog.LoadHighWatermark(e.FS(), cfg.LogDir())
 	if q.election, err = quorumstate.Read(e.FS(), cfg.LogDir()); err != nil {
 		return nil, err
 	}
@@ -226,7 +232,8 @@ func (q *Quorum) SchedulePreparedAppend() {
 // records or a snapshot, then the committed records, then the leader.
 func (q *Quorum) Register(l LeaderListener) { q.post(listenerRegistration{l}) }
 
-// Start joins the quorum. A sole voter becomes leader within that first event.
+// Start joins the quorum. A sole voter becomes leader within that first event, unless it is about to found
+// a quorum that others join automatically.
 func (q *Quorum) Start() { q.post(start{}) }
 
 // Resign gives up leadership, unless the quorum has already left the given epoch.

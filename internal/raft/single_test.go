@@ -291,7 +291,7 @@ func TestSnapshotAndClean(t *testing.T) {
 		names = append(names, strings.TrimPrefix(name, "/d/__cluster_metadata-0/"))
 	}
 	if diff := cmp.Diff([]string{"00000000000000000043-0000000001.checkpoint",
-		"00000000000000000063-0000000001.checkpoint", "quorum-state"}, names); diff != "" {
+		"00000000000000000063-0000000001.checkpoint", "ottla-high-watermark", "quorum-state"}, names); diff != "" {
 		t.Error(diff)
 	}
 }

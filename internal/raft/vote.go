@@ -51,6 +51,10 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 		return voteError(kerr.InvalidRequest.Code)
 	}
 	p := &req.Topics[0].Partitions[0]
+	admitted := q.admitSender(req.VoterId, p.VoterDirectoryId)
+	if !admitted {
+		return voteError(kerr.InconsistentClusterId.Code)
+	}
 	// A candidate has raised its epoch, so its last record must be from an earlier epoch. The
 	// sender of a pre-vote has not, so its last record may also be from the same epoch.
 	invalidEpochs := p.LastOffsetEpoch >= p.ReplicaEpoch

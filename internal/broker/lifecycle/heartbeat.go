@@ -102,7 +102,7 @@ func (m *Manager) sendRegistration() {
 			m.logRegistrationFailure(kerr.FromCode(r.ErrorCode))
 			m.retry()
 		default:
-			if !m.everRegistered {
+			if !m.everRegistered || m.state == Starting {
 				m.firstEpoch.Store(r.BrokerEpoch)
 			}
 			m.consecutiveFailures, m.lastFailure, m.registered, m.everRegistered = 0, "", true, true
@@ -163,9 +163,10 @@ func (m *Manager) lostRegistration(code int16) bool {
 		// If the image has the registration of another incarnation, the delayed request of an
 		// earlier process may have replaced this one, so the broker registers again. If the image
 		// has no registration at all, an operator has removed the broker on purpose, and the broker
-		// stays unregistered.
+		// stays unregistered. A broker that is still catching up has no image, and its epoch may come from
+		// a controller that had founded a second quorum.
 		registered := m.registeredIncarnation()
-		return registered != uuid.Zero && registered != m.incarnation
+		return m.state == Starting || registered != uuid.Zero && registered != m.incarnation
 	}
 	return false
 }

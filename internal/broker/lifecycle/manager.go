@@ -124,7 +124,7 @@ type Manager struct {
 	onFault             func(error)
 
 	epoch       atomic.Int64
-	firstEpoch  atomic.Int64 // the broker epoch of this incarnation's first registration
+	firstEpoch  atomic.Int64 // the broker epoch with which this incarnation has caught up
 	sharedState atomic.Int32 // a copy of state for other goroutines
 	// lastHeartbeat is the monotonic time of the last successful heartbeat response, and fenced is
 	// that response's IsFenced.

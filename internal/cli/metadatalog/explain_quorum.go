@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -130,7 +131,7 @@ func explainLostQuorum(ctx context.Context, s *command.Streams, from source) err
 	if err != nil {
 		return err
 	}
-	voters := askVoters(ctx, seeds, from.props)
+	named, voters := seeds, askVoters(ctx, seeds, from.props)
 	if len(voters) > 0 {
 		seeds = voters
 	}
@@ -150,6 +151,15 @@ func explainLostQuorum(ctx context.Context, s *command.Streams, from source) err
 		}
 	}
 	need := len(seeds)/2 + 1
+	var running []string
+	if answering < need && slices.ContainsFunc(named, func(address string) bool { return !slices.Contains(seeds, address) }) {
+		running = responding(ctx, named, from.props)
+	}
+	hasMoved := len(running) > answering
+	if hasMoved {
+		lines = append(lines, fmt.Sprintf("controllers do run at %s, but the voters look for each other at the addresses above",
+			strings.Join(running, ", ")))
+	}
 	if len(voters) > 0 {
 		fmt.Fprintf(s.Out, "No controller leads. %d of the %d voters respond; an election needs %d.\n", answering, len(seeds), need)
 	} else {
@@ -160,16 +170,32 @@ func explainLostQuorum(ctx context.Context, s *command.Streams, from source) err
 	}
 	fmt.Fprintln(s.Out, "Meanwhile brokers serve what they lead, but nothing is created or changed, "+
 		"and nobody takes over from a broker that dies.\nWhat would heal it:")
-	if answering < need {
+	switch {
+	case hasMoved:
+		fmt.Fprintf(s.Out, movedVotersAdvice, need)
+	case answering < need:
 		fmt.Fprintf(s.Out, "  - start %d more of the controllers, with their disks: what is committed is on a majority of them\n", need-answering)
 		fmt.Fprintln(s.Out, "  - if too many disks are lost for good: ottla metadata-quorum recover makes a new quorum of what is left")
-	} else {
+	default:
 		fmt.Fprintln(s.Out, "  - wait some seconds; if it stays so, they do not reach one another: their logs say whom they ask in vain")
 	}
 	if len(voters) == 0 {
 		fmt.Fprintln(s.Out, "  - if the quorum has more controllers than these, name them all: more of them may be needed")
 	}
 	return nil
+}
+
+const movedVotersAdvice = `  - if their addresses have changed: make the old ones lead to them again; once they have a leader, they store the new ones
+  - or stop all nodes and run ottla metadata-quorum recover --new-addresses; a static quorum only needs a new controller.quorum.voters
+  - if only this machine cannot reach those addresses: see that %d voters run, and read in their logs whom they cannot reach
+`
+
+// responding returns the addresses at which a controller responds.
+func responding(ctx context.Context, addresses []string, props map[string]string) []string {
+	return slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
+		_, _, err := askEpoch(ctx, address, props)
+		return err != nil
+	})
 }
 
 // askVoters returns the voters' addresses from the first controller that reports them. Kafka's do not.

@@ -50,6 +50,9 @@ old data: format them (storage format --no-initial-controllers), start them, and
 formatting. Replace any controller.quorum.voters setting with controller.quorum.bootstrap.servers,
 because the voters are now stored in the log.
 
+If the voters have only changed their addresses, pass --new-addresses and the directories of a
+majority. No committed change is lost then.
+
 ` + lostBrokersWarning,
 		Example: `  ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data
   ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data --execute`,
@@ -58,6 +61,7 @@ because the voters are now stored in the log.
 	f := cmd.Flags()
 	f.StringP("config", "c", "", "the properties `file` of the controller that continues")
 	f.String("backup", "", "a new `directory` for the backup of its metadata log (default: next to its metadata directory)")
+	f.Bool("new-addresses", false, "the voters have their data, but a majority of them has new host names or ports")
 	f.Bool("execute", false, "carry out the plan")
 	return cmd
 }
@@ -90,7 +94,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if all[0].Key.ID != cfg.NodeID {
 		return fmt.Errorf("%s belongs to node %d, but --config has node.id=%d", all[0].Dir, all[0].Key.ID, cfg.NodeID)
 	}
-	plan, err := recovery.NewPlan(all[0], all[1:], voterset.ControllerEndpoints(cfg))
+	plan, err := planRecovery(cmd, all, voterset.ControllerEndpoints(cfg))
 	if err != nil {
 		return err
 	}
@@ -110,9 +114,27 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if err := plan.Run(e, quorum.SegmentOptions(), backup); err != nil {
 		return err
 	}
+	if plan.HasMajority() {
+		fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. "+
+			"Add the other controllers again with ottla metadata-quorum add-controller.\n", cfg.NodeID)
+		return nil
+	}
 	fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. Format lost controllers before they start again.\n", cfg.NodeID)
 	fmt.Fprintf(s.Out, "\n%s\n", lostBrokersWarning)
 	return nil
+}
+
+// planRecovery plans the recovery of the first survivor.
+func planRecovery(cmd *cobra.Command, all []*recovery.Survivor, endpoints []voterset.Endpoint) (*recovery.Plan, error) {
+	if hasMoved, _ := cmd.Flags().GetBool("new-addresses"); hasMoved {
+		return recovery.NewPlanForNewAddresses(all[0], all[1:], endpoints)
+	}
+	plan, err := recovery.NewPlan(all[0], all[1:], endpoints)
+	if majority, ok := errors.AsType[*recovery.MajorityError](err); ok && len(majority.Addresses) > 0 {
+		return nil, fmt.Errorf("%w, if they still reach each other at %s. If those addresses have changed, add --new-addresses",
+			err, strings.Join(majority.Addresses, ", "))
+	}
+	return plan, err
 }
 
 // lockStopped keeps nodes off a directory that none uses. What cannot be written to, like a snapshot of a volume, is used by none.
@@ -151,13 +173,16 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 	for _, id := range voters.IDs() {
 		ids = append(ids, strconv.Itoa(int(id)))
 	}
-	l := plan.LogSource
+	l, atRisk := plan.LogSource, "only changes that the missing voters committed and this log did not receive"
+	if plan.HasMajority() {
+		atRisk = "no committed change"
+	}
 	_, err := fmt.Fprintf(w, `
 The voters are %s; %d of %d are here, and it takes %d to elect a leader.
 The longest log is that of node %d. It ends at offset %d, with a record of %s.
 Kept: all of this log. If its last changes were not committed yet, they take effect too.
-Could be lost: only changes that the missing voters committed and this log did not receive.
-`, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend))
+Could be lost: %s.
+`, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend), atRisk)
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage/check"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -103,7 +104,7 @@ func checkQuorumFile(fsys env.FS, path string) (known bool, err error) {
 	}
 	id, ok := snapshot.ParseName(name)
 	if !ok {
-		return strings.HasSuffix(name, ".checkpoint.part"), nil
+		return name == raftlog.HighWatermarkName || strings.HasSuffix(name, ".checkpoint.part"), nil
 	}
 	r, err := snapshot.Open(fsys, dir, id)
 	if err != nil {

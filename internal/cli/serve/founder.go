@@ -37,7 +37,8 @@ func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string)
 		o.NoInitialControllers = true
 	default:
 		return o, fmt.Errorf("controller.quorum.bootstrap.servers=%v does not tell whether this controller founds a quorum or joins one: "+
-			"put its controller listener into advertised.listeners and name only the founder as bootstrap server, or run "+
+			"for a new cluster, set KAFKA_INITIAL_CONTROLLERS=id@host:port:directory-id,... on all controllers; to join one, put "+
+			"the controller listener into advertised.listeners and name only other nodes as bootstrap servers; or run "+
 			"ottla storage format with --standalone, --initial-controllers or --no-initial-controllers", servers)
 	}
 	if !founder && clusterID == "" {
@@ -45,6 +46,15 @@ func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string)
 			"ottla storage random-uuid makes one")
 	}
 	return o, nil
+}
+
+// takeInitialControllers moves KAFKA_INITIAL_CONTROLLERS out of the settings of a node that formats its own directories.
+func (s *settings) takeInitialControllers() {
+	i := slices.IndexFunc(s.more, func(e config.Entry) bool { return e.Key == "initial.controllers" })
+	if i >= 0 {
+		s.initialControllers = config.Trim(s.more[i].Value)
+		s.more = slices.Delete(s.more, i, i+1)
+	}
 }
 
 // builtInQuorum reports whether the bootstrap server comes from defaultProperties and not from the user.

@@ -243,7 +243,7 @@ type settings struct {
 
 	ignoredLevels []string // of the log4j variables in a container
 
-	// How to format empty directories, if Bitnami's variables say so.
+	// How to format empty directories, if variables say so.
 	clusterID, initialControllers string
 	scram                         []string
 }
@@ -301,6 +301,9 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 			return out, err
 		}
 	}
+	if out.ownDefaults {
+		out.takeInitialControllers()
+	}
 	return out, nil
 }
 
@@ -344,5 +347,9 @@ func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger)
 		return err
 	}
 	log.Info("Formatted storage for a new node", "dirs", logattr.List(dirs), "cluster", o.ClusterID)
+	if o.Standalone && cfg.Bool("controller.quorum.auto.join.enable") {
+		log.Warn("This node founds a quorum whenever its volume is empty and no other node reaches it; " +
+			"set KAFKA_INITIAL_CONTROLLERS for a new cluster, and list all controllers in controller.quorum.bootstrap.servers")
+	}
 	return nil
 }

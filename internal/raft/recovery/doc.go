@@ -25,8 +25,8 @@
 //
 // The new epoch is a million above the old ones, so no record of the old quorum can be mistaken for
 // one of the new. A returning voter finds no majority, learns of the new epoch, truncates the
-// records that only it has, and follows as an observer. If it knows those records to be committed,
-// it stops with an error instead.
+// records that only it has, and follows as an observer. If a snapshot holds those records, or it has
+// seen them commit since its start, it stops with an error instead.
 //
 // A returning majority, or a sole voter, leads a second quorum until it hears of the new epoch, and
 // whatever that quorum commits is lost. Lost voters must therefore be formatted before they start

@@ -27,14 +27,16 @@ type Plan struct {
 	LogSource *Survivor      // the survivor whose log Node takes over; Node itself if no log is more up to date
 	Voter     voterset.Voter // Node's entry in the new voter set
 	Epoch     int32          // the new epoch
+
+	survivingVoters int
 }
 
-// epochGap is the distance from the latest known epoch to the new one. An election takes about a
-// second, so the lost voters would have needed eleven days of elections to close the gap.
-const epochGap = 1_000_000
-
 // MajorityError reports that a majority of the voters survives, so no recovery is needed.
-type MajorityError struct{ Surviving, Voters int }
+type MajorityError struct {
+	Surviving, Voters int
+	// Addresses are those that the log stores for the voters. A static quorum has none.
+	Addresses []string
+}
 
 func (e *MajorityError) Error() string {
 	return fmt.Sprintf("%d of %d voters survive, which is a majority: "+
@@ -45,13 +47,46 @@ func (e *MajorityError) Error() string {
 // include brokers. It fails with *MajorityError, or if the survivors belong to different clusters,
 // include one directory twice, or hold no records.
 func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
+	p, err := newPlan(node, others, endpoints)
+	if err != nil || !p.HasMajority() {
+		return p, err
+	}
+	majority := &MajorityError{Surviving: p.survivingVoters, Voters: p.LogSource.Voters.Len()}
+	for _, v := range p.LogSource.Voters.All() {
+		if len(v.Endpoints) > 0 {
+			majority.Addresses = append(majority.Addresses, v.Endpoints[0].Address())
+		}
+	}
+	return nil, majority
+}
+
+// NewPlanForNewAddresses is NewPlan for voters that still have their logs, but cannot reach each other at the
+// addresses in them. It requires a majority of the voters, so the plan loses no committed record.
+func NewPlanForNewAddresses(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
+	p, err := newPlan(node, others, endpoints)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.LogSource.KRaftVersion == 0:
+		return nil, errors.New("a static quorum stores no addresses: change controller.quorum.voters on all nodes, and start them")
+	case !p.HasMajority():
+		return nil, fmt.Errorf("these directories belong to %d of %d voters, and may lack committed records: name those of a majority",
+			p.survivingVoters, p.LogSource.Voters.Len())
+	}
+	return p, nil
+}
+
+// HasMajority reports whether the plan has compared the logs of a majority of the voters.
+func (p *Plan) HasMajority() bool { return p.survivingVoters > p.LogSource.Voters.Len()/2 }
+
+func newPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
 	all := append([]*Survivor{node}, others...)
 	p := &Plan{
 		Node: node, LogSource: mostUpToDate(all),
 		Voter: voterset.Voter{Key: node.Key, Endpoints: endpoints, MaxKRaft: voterset.MaxKRaftVersion},
 	}
 	dirByKey := map[voterset.ReplicaKey]string{}
-	survivingVoters, lastEpoch := 0, int32(0)
+	lastEpoch := int32(0)
 	for _, s := range all {
 		if other, ok := dirByKey[s.Key]; ok {
 			return nil, fmt.Errorf("%s and %s are the same directory of node %d", other, s.Dir, s.Key.ID)
@@ -62,19 +97,17 @@ func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 				node.Dir, node.ClusterID, s.Dir, s.ClusterID)
 		}
 		if p.LogSource.Voters.Contains(s.Key) {
-			survivingVoters++
+			p.survivingVoters++
 		}
 		lastEpoch = max(lastEpoch, s.Election.Epoch, s.LastEpoch)
 	}
-	switch voters := p.LogSource.Voters.Len(); {
+	switch {
 	case p.LogSource.EndOffset == 0:
 		return nil, errors.New("none of the directories holds a metadata record")
-	case survivingVoters > voters/2 && voters > 0:
-		return nil, &MajorityError{survivingVoters, voters}
-	case lastEpoch > math.MaxInt32-2*epochGap:
+	case lastEpoch > math.MaxInt32-2*raftlog.RecoveryEpochGap:
 		return nil, fmt.Errorf("epoch %d is too close to the largest epoch for a recovery", lastEpoch)
 	}
-	p.Epoch = lastEpoch + epochGap
+	p.Epoch = lastEpoch + raftlog.RecoveryEpochGap
 	return p, nil
 }
 

@@ -30,7 +30,7 @@ type Survivor struct {
 	EndOffset  int64
 	LastAppend int64 // append time of the last record in milliseconds, or -1
 	// Snapshot is the newest snapshot. All records below its end offset were committed. Later
-	// records may or may not have been committed, because the high watermark is not stored.
+	// records may or may not have been committed.
 	Snapshot snapshot.ID
 	// KRaftVersion and Voters are those in force at the end of the log. Under kraft.version 0 the
 	// voters come from quorum-state, which stores only their ids.

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
@@ -82,6 +83,17 @@ func (r *Reader) Next() (codec.Batch, bool, error) {
 		return codec.Batch{}, false, errors.Join(err, r.Close())
 	}
 	return codec.Batch{}, false, r.Close()
+}
+
+// ReadAll returns the remaining metadata records, and closes the file.
+func (r *Reader) ReadAll() (records []metadata.Versioned, err error) {
+	for {
+		b, ok, err := r.Next()
+		if !ok {
+			return records, err
+		}
+		records = append(records, b.Records...)
+	}
 }
 
 func (r *Reader) nextBatch() (codec.Batch, []codec.ControlRecord, error) {

@@ -211,3 +211,18 @@ func WriteBootstrap(fsys env.FS, logDir string, header Header, records []metadat
 	}
 	return errors.Join(err, w.Close())
 }
+
+// RemoveBootstrapVoters atomically replaces the bootstrap snapshot by one without a voter set.
+func RemoveBootstrapVoters(fsys env.FS, logDir string) error {
+	r, err := Open(fsys, logDir, BootstrapID)
+	if err != nil {
+		return err
+	}
+	records, err := r.ReadAll()
+	if err != nil {
+		return err
+	}
+	header := r.Header()
+	header.Voters = nil
+	return WriteBootstrap(fsys, logDir, header, records, header.LastContainedLogTime)
+}

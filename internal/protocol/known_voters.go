@@ -1,0 +1,47 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// knownVotersTag is the number of the private tagged field in which a Fetch of the metadata log lists the
+// directory ids in its sender's voter set. Kafka skips the field.
+const knownVotersTag = 20334
+
+// KnownVoter is an entry of that list.
+type KnownVoter struct {
+	ID          int32
+	DirectoryID uuid.UUID
+}
+
+const knownVoterBytes = 4 + 16
+
+// SetKnownVoters adds the list, unless it is empty, to a request of version 12 or later.
+func (m *FetchRequest) SetKnownVoters(voters []KnownVoter) {
+	b := make([]byte, 0, len(voters)*knownVoterBytes)
+	for _, v := range voters {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(v.ID)), v.DirectoryID[:]...)
+	}
+	if len(b) > 0 {
+		m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: knownVotersTag, Value: b})
+	}
+}
+
+// KnownDirectory returns the directory id that SetKnownVoters has listed for a node, or zero.
+func (m *FetchRequest) KnownDirectory(id int32) uuid.UUID {
+	for _, tag := range m.UnknownTags {
+		if tag.Number != knownVotersTag || len(tag.Value)%knownVoterBytes != 0 {
+			continue
+		}
+		for b := range slices.Chunk(tag.Value, knownVoterBytes) {
+			if int32(binary.BigEndian.Uint32(b)) == id {
+				return uuid.UUID(b[4:])
+			}
+		}
+	}
+	return uuid.Zero
+}
