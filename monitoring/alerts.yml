@@ -277,6 +277,14 @@ groups:
           summary: "A setting of {{ $labels.instance }} gives less protection than it appears to."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunsafesetting
 
+      - alert: OttlaSharedAddress
+        expr: ottla_conditions{kind="shared_address"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} advertises the same address as another broker."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlasharedaddress
+
       - alert: OttlaTopicCreationFailing
         expr: ottla_conditions{kind="topic_creation_failing"} > 0
         for: 2m

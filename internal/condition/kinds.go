@@ -20,6 +20,7 @@ const (
 	BrokerReplaced        Kind = "broker_replaced"
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
+	SharedAddress         Kind = "shared_address"
 	TopicCreationFailing  Kind = "topic_creation_failing"
 	ConnectionLimit       Kind = "connection_limit"
 	MemoryLimit           Kind = "memory_limit"
@@ -118,6 +119,11 @@ var Kinds = []Description{
 		Kind:    UnsafeSetting,
 		Summary: "The settings give less protection than they appear to",
 		Remedy:  "Change the setting as described",
+	},
+	{
+		Kind:    SharedAddress,
+		Summary: "Several brokers advertise one address, so clients and followers reach the wrong broker",
+		Remedy:  "Give each broker its own address in advertised.listeners, and restart it",
 	},
 	{
 		Kind:    TopicCreationFailing,

@@ -9,6 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
+const sharedAddressCure = "give each broker its own address in advertised.listeners, and restart it"
+
 // Broker explains a broker.
 func (l *Ledger) Broker(id int32) *Explanation {
 	x := &Explanation{}
@@ -39,7 +41,9 @@ func (l *Ledger) Broker(id int32) *Explanation {
 		}
 	}
 	x.State += fmt.Sprintf(" It has %d replicas, leads %d of them, and is out of sync in %d.", replicas, led, out)
-	if !b.Fenced && out > 0 {
+	if shared := l.End.Cluster.SharedAddress(id); shared != "" {
+		x.add(shared+", so clients and followers can reach the wrong one", sharedAddressCure)
+	} else if !b.Fenced && out > 0 {
 		x.add(fmt.Sprintf("it is out of sync in %d partitions: it is catching up, or its leaders found it slower than replica.lag.time.max.ms allows", out),
 			"wait; if the number does not fall, check its disks, its network and its log, and run ottla explain partition for one of them")
 	}

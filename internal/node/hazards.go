@@ -18,7 +18,7 @@ import (
 const strayRecheck = time.Minute
 
 // hazardPublisher reports what a broker cannot correct by itself: a setting that gives less protection
-// than its file says, and stray logs.
+// than its file says, an address that other brokers have too, and stray logs.
 type hazardPublisher struct {
 	n             *Node
 	sawFirstImage bool
@@ -40,7 +40,23 @@ func (p *hazardPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ i
 	if !p.sawFirstImage || len(d.Configs()) > 0 || len(d.Features()) > 0 {
 		p.checkSettings(img)
 	}
+	if !p.sawFirstImage || len(d.Brokers()) > 0 {
+		p.checkAddresses(img)
+	}
 	p.sawFirstImage = true
+}
+
+func (p *hazardPublisher) checkAddresses(img *image.Image) {
+	shared := img.Cluster.SharedAddress(p.n.cfg.NodeID)
+	if shared == "" {
+		p.n.conditions.Clear(condition.SharedAddress, condition.Subject{})
+		return
+	}
+	isNew := p.n.conditions.Raise(condition.SharedAddress, condition.Subject{}, shared)
+	if isNew {
+		p.n.env.Logger().Warn("Clients and followers can reach the wrong broker; give each broker its own address in advertised.listeners",
+			"reason", shared)
+	}
 }
 
 // checkSettings keeps one condition for all unsafe settings, and logs each when it becomes unsafe.

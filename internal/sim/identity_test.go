@@ -1,10 +1,14 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/explain"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -68,4 +72,30 @@ func TestANameIsTakenByAMoveInProgress(t *testing.T) {
 	r.must(r.createTopic(upper.Topic, 1, 1))
 	r.RunFor(time.Second)
 	r.expect(m.node.Logs().Log(upper) == nil, "a new log has the name that the move needs")
+}
+
+func TestBrokersWithOneAddressAreReported(t *testing.T) {
+	r := newElectionRun(t, Layout{Controllers: 1, Brokers: 3, Settings: []string{"replica.lag.time.max.ms=2000"}})
+	want := "brokers 1,2 advertise the same address PLAINTEXT://b1:9092"
+	isReported := func(id int32) bool {
+		return slices.ContainsFunc(r.broker(id).node.Conditions().All(), func(c condition.Condition) bool {
+			return c.Kind == condition.SharedAddress && c.Detail == want
+		})
+	}
+	r.must(r.Shutdown(r.broker(2)))
+	r.must(r.configure(r.broker(2), "advertised.listeners=PLAINTEXT://b1:9092"))
+	r.start(r.broker(2))
+	r.expect(isReported(1) && isReported(2) && !isReported(3), "the condition is on the wrong brokers")
+
+	r.must(r.createTopic("new", 3, 3))
+	r.RunFor(5 * time.Second)
+	l := explain.NewLedger(true)
+	l.End = r.newestImage()
+	index := slices.IndexFunc(l.End.Topics.ByName("new").Partitions, func(p *image.Partition) bool { return p.Leader == 2 })
+	for _, text := range []string{l.Broker(2).String(), l.Partition("new", int32(index)).String()} {
+		r.expect(strings.Contains(text, want) && !strings.Contains(text, "wait"), "the explanation is:\n%s", text)
+	}
+
+	r.Kill(r.broker(2))
+	r.await("the end of the condition", func() bool { return !isReported(1) })
 }
