@@ -130,7 +130,7 @@ func planRecovery(cmd *cobra.Command, all []*recovery.Survivor, endpoints []vote
 		return recovery.NewPlanForNewAddresses(all[0], all[1:], endpoints)
 	}
 	plan, err := recovery.NewPlan(all[0], all[1:], endpoints)
-	if majority, ok := errors.AsType[*recovery.MajorityError](err); ok && len(majority.Addresses) > 0 {
+	if majority, ok := errors.AsType[*recovery.MajorityError](err); ok && len(majority.Addresses) > 1 {
 		return nil, fmt.Errorf("%w, if they still reach each other at %s. If those addresses have changed, add --new-addresses",
 			err, strings.Join(majority.Addresses, ", "))
 	}
