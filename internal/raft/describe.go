@@ -52,7 +52,7 @@ func (q *Quorum) onDescribeRequest(ev describeRequest) {
 		for _, t := range ev.req.Topics {
 			out := protocol.DescribeQuorumResponseTopicData{TopicName: t.TopicName}
 			for _, p := range t.Partitions {
-				message := fmt.Sprintf("partition %s-%d: only %s-0 has a quorum, and it must be the request's only partition",
+				message := fmt.Sprintf("partition %.249s-%d: only %s-0 has a quorum, and it must be the request's only partition",
 					t.TopicName, p.PartitionIndex, Topic)
 				out.Partitions = append(out.Partitions, partitionError(p.PartitionIndex, kerr.UnknownTopicOrPartition, message))
 			}
