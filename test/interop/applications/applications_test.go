@@ -22,7 +22,7 @@ import (
 
 var (
 	records = flag.Int("records", 12_000, "how many records each application processes")
-	faults  = flag.Bool("faults", false, "run TestApplicationsSurviveFaults, which takes over a minute")
+	faults  = flag.Bool("faults", false, "run the tests with faults, which take minutes")
 	apps    = flag.String("apps", "copy-classic,copy-consumer,count-classic,count-streams,share", "the applications to run")
 )
 
