@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
-func TestConsoleProducerLimitsRetriesThatCanDuplicate(t *testing.T) {
+func TestConsoleProducerRetriesUntilTheRecordIsStored(t *testing.T) {
 	t.Parallel()
 	const (
 		noRetry       = "--message-send-max-retries 0"
@@ -24,14 +24,13 @@ func TestConsoleProducerLimitsRetriesThatCanDuplicate(t *testing.T) {
 		stored int
 		stderr string
 	}{
-		"no retry after a lost response":     {noRetry, ottlatest.Fault{LoseResponse: true}, 1, `did not respond.*\n1 of 1 records`},
-		"three retries after lost responses": {notIdempotent, ottlatest.Fault{LoseResponse: true}, 4, `did not respond.*\n1 of 1 records`},
-		"no retry after a timeout":           {noRetry, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 1}, 0, `REQUEST_TIMED_OUT\)\n1 of 1 records`},
-		"the third retry":                    {notIdempotent, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 3}, 1, ""},
-		"no fourth retry":                    {notIdempotent, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 4}, 0, `1 of 1 records`},
-		"a batch that was not appended":      {noRetry, ottlatest.Fault{Error: "NOT_LEADER_OR_FOLLOWER", Count: 2}, 1, ""},
-		"idempotent after timeouts":          {"", ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 5}, 1, ""},
-		"idempotent after lost responses":    {"", ottlatest.Fault{LoseResponse: true, Count: 5}, 1, ""},
+		"retries=0 stores no duplicate":   {noRetry, ottlatest.Fault{LoseResponse: true, Count: 2}, 1, `Warning: retries is ignored`},
+		"duplicates without idempotence":  {notIdempotent, ottlatest.Fault{LoseResponse: true, Count: 2}, 3, ""},
+		"a fourth retry":                  {notIdempotent, ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 4}, 1, ""},
+		"too few replicas for a while":    {"", ottlatest.Fault{Error: "NOT_ENOUGH_REPLICAS", Count: 4}, 1, ""},
+		"a batch that was not appended":   {noRetry, ottlatest.Fault{Error: "NOT_LEADER_OR_FOLLOWER", Count: 2}, 1, ""},
+		"idempotent after timeouts":       {"", ottlatest.Fault{Error: "REQUEST_TIMED_OUT", Count: 5}, 1, ""},
+		"idempotent after lost responses": {"", ottlatest.Fault{LoseResponse: true, Count: 5}, 1, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShell(t)
@@ -100,7 +99,7 @@ func (h halfOffline) partition(partition int, want string) {
 	}
 }
 
-func TestConsoleProducerPassesAnOfflinePartition(t *testing.T) {
+func TestConsoleProducerOutlastsAnOfflinePartition(t *testing.T) {
 	t.Parallel()
 	for _, flags := range []string{"", "--request-required-acks 1"} {
 		t.Run(flags, func(t *testing.T) {
@@ -109,9 +108,9 @@ func TestConsoleProducerPassesAnOfflinePartition(t *testing.T) {
 			for i := range 3 {
 				h.write(offlineKey, numberedLines(20*i, 20*i+20, 100))
 				h.write(liveKey, numberedLines(i, i+1, 1))
-				h.partition(0, numberedLines(0, i+1, 1))
 			}
 			h.cluster.Brokers()[1].Start()
+			h.partition(0, numberedLines(0, 3, 1))
 			h.partition(1, numberedLines(0, 60, 100))
 			h.write(offlineKey, "last\n")
 			h.stdin.Close()
@@ -124,11 +123,13 @@ func TestConsoleProducerPassesAnOfflinePartition(t *testing.T) {
 func TestConsoleProducerCountsTheRecordsOfAnOfflinePartition(t *testing.T) {
 	h := newHalfOffline(t, "--command-property delivery.timeout.ms=1000")
 	h.write(offlineKey, "a\nb\n")
+	h.write(liveKey, "c\n")
 	h.stdin.Close()
 	<-h.exit
-	if !strings.HasSuffix(h.stderr.String(), "delivery.timeout.ms\n2 of 4 records were not acknowledged\n") {
+	if !strings.HasSuffix(h.stderr.String(), "delivery.timeout.ms\n2 of 5 records were not acknowledged\n") {
 		t.Errorf("the producer printed:\n%s", h.stderr)
 	}
+	h.partition(0, "c\n")
 }
 
 // No response tells a producer with acks=0 of a new leader. The former one only closes the connection.

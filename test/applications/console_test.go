@@ -110,6 +110,13 @@ func TestConsoleProducerFitsItsBatchesToTheTopic(t *testing.T) {
 	}
 }
 
+func TestConsoleProducerWarnsWhenItExceedsBatchSize(t *testing.T) {
+	s := newShell(t)
+	lines := "a\n" + numberedLines(0, 2, 20_000)
+	s.run("console-producer --topic t --batch-size 16384", lines, `^Warning: a line exceeds batch.size.*\n$`)
+	s.reads("--from-beginning", lines)
+}
+
 func TestConsoleProducerCountsLostRecords(t *testing.T) {
 	s := newShell(t, ottlatest.Setting("message.max.bytes", "2000"), ottlatest.Setting("auto.create.topics.enable", "false"))
 	lines := "a\n" + strings.Repeat("x", 3000) + "\nb\n" + strings.Repeat("x", 2_000_000) + "\nc\n"
@@ -123,7 +130,7 @@ func TestConsoleProducerReportsTooFewReplicas(t *testing.T) {
 	s := newShell(t, ottlatest.Controllers(1), ottlatest.Brokers(2), ottlatest.Setting("min.insync.replicas", "2"))
 	s.cluster.Brokers()[1].Stop()
 	s.cluster.AwaitISR("t", 0, s.cluster.Brokers()[0])
-	s.run("console-producer --topic t --retry-backoff-ms 1", "a\n", `NOT_ENOUGH_REPLICAS\)\n1 of 1 records`)
+	s.run("console-producer --topic t --command-property delivery.timeout.ms=1000", "a\n", `too few in-sync replicas.*\n1 of 1 records`)
 }
 
 // startProducer runs a console producer on a pipe, and returns when it has stored or lost the line "first".
@@ -145,7 +152,7 @@ func TestConsoleProducerOutlastsARestart(t *testing.T) {
 	s.cluster.Brokers()[0].Stop()
 	fmt.Fprint(stdin, numberedLines(0, 100, 3))
 	stdin.Close()
-	s.until("a second of retries", func() bool { return stderr.String() != "" })
+	s.until("a second of retries", func() bool { return strings.Contains(stderr.String(), "still ") })
 	s.cluster.Brokers()[0].Start()
 	<-exit
 	s.reads("--from-beginning", "first\n"+numberedLines(0, 100, 3))

@@ -20,6 +20,8 @@ import (
 	"github.com/ottla-io/ottla/internal/security/sasl"
 )
 
+type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // loginOptions translates security.protocol and the ssl.* and sasl.* properties of a Java client.
 func loginOptions(props map[string]string, dialTimeout time.Duration) (dial dialFunc, opts []kgo.Opt, err error) {
 	v := config.ClientView(props)

@@ -45,7 +45,8 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 	if s.Is("acks", "0") && s.Long("retries") > 0 {
 		s.Ignore("retries", "a broker reports no errors with acks=0")
 	}
-	if s.role == ConsoleProducer {
+	if s.role == ConsoleProducer { // franz-go's limit also counts failed connections, so a restart would lose records
+		s.Ignore("retries", "this tool retries until delivery.timeout.ms")
 		return opts, nil
 	}
 	if !idempotent {
@@ -65,11 +66,9 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 
 // Idempotent reports whether a producer's settings allow idempotence.
 func (s *Settings) Idempotent() bool {
-	return s.Bool("enable.idempotence") && !s.Is("acks", "0") && !s.Is("acks", "1") && s.Long("retries") > 0
+	mayRetry := s.role == ConsoleProducer || s.Long("retries") > 0
+	return s.Bool("enable.idempotence") && !s.Is("acks", "0") && !s.Is("acks", "1") && mayRetry
 }
-
-// RetryCanDuplicate reports whether a producer waits for responses, and has no idempotence.
-func (s *Settings) RetryCanDuplicate() bool { return !s.Idempotent() && !s.Is("acks", "0") }
 
 func (s *Settings) partitioner() kgo.Partitioner {
 	if s.Is("partitioner.class", roundRobinPartitioner) {

@@ -85,9 +85,6 @@ func (s *Settings) Options(seeds []string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.role == ConsoleProducer && s.RetryCanDuplicate() {
-		dial = watchConnections(dial)
-	}
 	opts := append(s.connectionOptions(seeds), login...)
 	opts = append(opts, kgo.Dialer(dial))
 	switch {

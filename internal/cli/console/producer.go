@@ -40,9 +40,8 @@ If records are lost, the last line on standard error has their count; the exit c
 	f.Bool("sync", false, "wait for each record's acknowledgement before sending the next")
 	f.String("compression-codec", "", "the `codec`: none, gzip, snappy, lz4 or zstd; without a value gzip")
 	command.Optional(cmd, "compression-codec", "gzip")
-	f.Int32("batch-size", 16384, "the maximum size of a batch in `bytes`")
-	f.Int32("message-send-max-retries", 3, "the `number` of retries while a partition has too few in-sync replicas, and without\n"+
-		"idempotence after a timeout; an unavailable leader is retried until delivery.timeout.ms")
+	f.Int32("batch-size", 16384, "the maximum size of a batch in `bytes`, until a line exceeds it; then max.request.size")
+	f.Int32("message-send-max-retries", 3, "has no effect: the tool retries any `number` of times, until delivery.timeout.ms")
 	f.Int64("retry-backoff-ms", 100, "`milliseconds` to wait before a retry")
 	f.Int64("timeout", 1000, "`milliseconds` that a record may linger for its batch to fill;\nwithout this flag, only a few")
 	f.String("request-required-acks", "-1", "the `replicas` that must acknowledge a record: -1 or all for the ISR, 1 for "+
@@ -159,7 +158,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if command.Given(cmd, "socket-buffer-size") {
 		fmt.Fprintln(s.Err, "Warning: --socket-buffer-size has no effect in this tool.")
 	}
-	if err := settings.CheckLogin(ctx, sender.small); err != nil {
+	if err := settings.CheckLogin(ctx, sender.client); err != nil {
 		return err
 	}
 	err = produceLines(ctx, sender, reader, command.Given(cmd, "sync"))
@@ -223,7 +222,6 @@ func producerSettings(cmd *cobra.Command) (*admin.Settings, error) {
 func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	defer sender.finish()
 	input := newBacklog(sender.settings.Long("buffer.memory"))
 	if sync {
 		input.maxBytes = 0
@@ -236,8 +234,6 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-sender.due():
-			sender.resume()
 		case first, ok := <-input.records:
 			if !ok {
 				return <-readErr
@@ -247,9 +243,6 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 				chunk = fillChunk(ctx, chunk, input.records, sender.settings)
 			}
 			sender.send(chunk)
-			if sync {
-				sender.finish()
-			}
 			if sync && sender.lost > 0 {
 				return command.Exit(1)
 			}

@@ -23,7 +23,7 @@ func TestProducerWithoutIdempotenceFillsItsRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := sender.clientFor(nil).OptValue(kgo.ProducerBatchMaxBytes); got != want {
+		if got := sender.client.OptValue(kgo.ProducerBatchMaxBytes); got != want {
 			t.Errorf("%s: batches of %v bytes, want %d", pairs, got, want)
 		}
 		sender.close()

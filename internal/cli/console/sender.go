@@ -1,11 +1,13 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,24 +16,24 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
-// sender delivers records as Java's producer does, where franz-go alone would lose them:
+// sender stores each record, or reports it as lost. One franz-go client does the batching and the retries.
+// The sender adds only what that client alone would lose:
 //
-//   - A record may exceed batch.size. It goes through a second client.
 //   - A batch that is too large for the topic is split, and a refused batch does not fail later ones.
-//   - A broker that is down uses up no retries, even if a port forwarder accepts its connections.
-//   - A topic may be deleted and created again.
+//   - The client is replaced if a record exceeds batch.size, or if the topic was created again.
+//   - With acks=0, nothing is sent to a partition without a leader.
 //
 // It sends one chunk of records at a time, so that what it sends again stays in order.
 type sender struct {
-	settings     *admin.Settings
-	stderr       io.Writer
-	flight       *flight
-	options      []kgo.Opt
-	small, large *kgo.Client // with batches up to batch.size and max.request.size
-	batchBytes   int64
-	total, lost  int
-	// With acks=0, no response reports a batch that is too large, or orders the two clients. So the
-	// large client sends everything, one batch at a time.
+	settings    *admin.Settings
+	stderr      io.Writer
+	interrupted <-chan struct{}
+	options     []kgo.Opt
+	client      *kgo.Client
+	batchBytes  int64 // batch.size
+	batchLimit  int64 // of the client: batch.size or max.request.size
+	total, lost int
+	// With acks=0, no response reports a batch that is too large, so each flush has at most batch.size.
 	unacknowledged bool
 }
 
@@ -40,37 +42,34 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, inter
 	if err != nil {
 		return nil, err
 	}
-	s := &sender{settings: settings, stderr: stderr, batchBytes: settings.Long("batch.size"), unacknowledged: settings.Is("acks", "0")}
-	s.flight = &flight{settings: settings, stderr: stderr, interrupted: interrupted}
+	s := &sender{
+		settings: settings, stderr: stderr, interrupted: interrupted, unacknowledged: settings.Is("acks", "0"),
+		batchBytes: settings.Long("batch.size"), batchLimit: settings.Long("batch.size"),
+	}
+	// Without idempotence, only one request is in flight, so small batches are slow over a long link.
+	if s.unacknowledged || !settings.Idempotent() && !settings.Has("batch.size") {
+		s.batchLimit = settings.Long("max.request.size")
+	}
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(),
-		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s.flight, admin.NewOutage(stderr)), kgo.WithLogger(s.flight))
+		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s, admin.NewOutage(stderr)))
 	s.options = opts
 	return s, s.connect()
 }
 
-// connect creates the clients, or replaces them.
+// connect creates the client, or replaces it.
 func (s *sender) connect() error {
-	small, err := kgo.NewClient(slices.Concat(s.options, admin.BatchLimit(s.batchBytes))...)
+	client, err := kgo.NewClient(slices.Concat(s.options, admin.BatchLimit(s.batchLimit))...)
 	if err != nil {
 		return err
 	}
-	large, err := kgo.NewClient(slices.Concat(s.options, admin.BatchLimit(s.settings.Long("max.request.size")))...)
-	if err != nil {
-		small.Close()
-		return err
-	}
-	if s.small != nil {
+	if s.client != nil {
 		s.close()
 	}
-	s.small = small
-	s.large = large
+	s.client = client
 	return nil
 }
 
-func (s *sender) close() {
-	s.small.Close()
-	s.large.Close()
-}
+func (s *sender) close() { s.client.Close() }
 
 // recordOverheadBytes is about what a batch adds for each further record.
 const recordOverheadBytes = 12
@@ -87,85 +86,58 @@ func recordBytes(records ...*kgo.Record) (bytes int64) {
 	return bytes
 }
 
-// send returns when each record is acknowledged, reported as lost, or waits for a partition
-// without a leader. The records that wait take at most buffer.memory.
+// send returns when each record is acknowledged, or reported as lost.
 func (s *sender) send(chunk []*kgo.Record) {
 	s.total += len(chunk)
+	alwaysAllowed := min(s.batchLimit, s.settings.Long("max.request.size"), s.settings.Long("buffer.memory")) - admin.BatchOverheadBytes
 	allowed := make([]*kgo.Record, 0, len(chunk))
 	for _, r := range chunk {
-		if err := s.settings.CheckRecordSize(recordBytes(r)); err != nil {
-			s.reportLost(r, err)
-		} else {
-			allowed = append(allowed, r)
+		if bytes := recordBytes(r); bytes > alwaysAllowed {
+			if err := s.admitLarge(bytes); err != nil {
+				s.reportLost(r, err)
+				continue
+			}
 		}
+		allowed = append(allowed, r)
 	}
 	s.deliver(allowed)
-	for s.flight.bytes() > s.settings.Long("buffer.memory") {
-		s.resume()
-	}
 }
 
-// due is ready if records wait, which only a send or a resume can deliver.
-func (s *sender) due() <-chan time.Time {
-	if s.flight.empty() {
-		return nil
+// admitLarge raises the client's limit for a record above batch.size, which franz-go would refuse.
+func (s *sender) admitLarge(bytes int64) error {
+	if err := s.settings.CheckRecordSize(bytes); err != nil || bytes+admin.BatchOverheadBytes <= s.batchLimit {
+		return err
 	}
-	return time.After(0)
+	if s.settings.Has("batch.size") {
+		fmt.Fprintln(s.stderr, "Warning: a line exceeds batch.size, so batches may now take up to max.request.size.")
+	}
+	s.batchLimit = s.settings.Long("max.request.size")
+	return s.connect()
 }
 
-// resume gives the records that wait a moment to be sent or to time out.
-func (s *sender) resume() { s.settle(s.tryCurrentTopic(s.flight.client, nil)) }
-
-// finish returns when no record waits.
-func (s *sender) finish() {
-	for !s.flight.empty() {
-		s.resume()
-	}
-}
-
+// deliver sends a chunk, and reports the lost records. A refused batch fails all later records of its partition
+// too, so deliver sends those again in halves, until it has isolated the batch or the record at fault.
 func (s *sender) deliver(chunk []*kgo.Record) {
-	if len(chunk) == 0 {
-		return
-	}
-	if s.unacknowledged && s.needsSeveralBatches(chunk) {
+	severalBatches := len(chunk) > 1 && recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
+	if s.unacknowledged && severalBatches {
 		s.deliverHalves(chunk)
 		return
 	}
-	// Nothing orders the two clients. With acks=0, the chunk would join the waiting records in one large batch.
-	if s.clientFor(chunk) != s.flight.client || s.unacknowledged {
-		s.finish()
-	}
-	s.settle(s.tryCurrentTopic(s.clientFor(chunk), chunk))
-}
-
-// settle reports the lost records. A refused batch fails all later records of its partition too, so
-// settle sends those again in halves, until it has isolated the batch or the record at fault.
-func (s *sender) settle(ended []*delivery) {
-	severalBatches := s.needsSeveralBatches(recordsOf(ended))
+	failed := s.tryCurrentTopic(chunk)
 	var again []*kgo.Record
-	for _, d := range ended {
-		tooLarge := errors.Is(d.err, kerr.MessageTooLarge) || errors.Is(d.err, kerr.RecordListTooLarge)
-		switch {
-		case d.err == nil:
-		case len(ended) > 1 && tooLarge, severalBatches && errors.Is(d.err, kerr.InvalidRecord):
-			again = append(again, d.record)
+	for _, r := range chunk {
+		switch err := failed[r]; {
+		case err == nil:
+		case len(chunk) > 1 && (errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)),
+			severalBatches && errors.Is(err, kerr.InvalidRecord):
+			again = append(again, r)
 		default:
-			s.reportLost(d.record, d.err)
+			s.reportLost(r, err)
 		}
 	}
-	s.deliverHalves(again)
-}
-
-func recordsOf(deliveries []*delivery) []*kgo.Record {
-	records := make([]*kgo.Record, len(deliveries))
-	for i, d := range deliveries {
-		records[i] = d.record
+	if len(again) > 0 {
+		s.deliverHalves(again)
 	}
-	return records
-}
-
-func (s *sender) needsSeveralBatches(chunk []*kgo.Record) bool {
-	return len(chunk) > 1 && recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
 }
 
 func (s *sender) deliverHalves(chunk []*kgo.Record) {
@@ -173,39 +145,54 @@ func (s *sender) deliverHalves(chunk []*kgo.Record) {
 	s.deliver(chunk[len(chunk)/2:])
 }
 
-func (s *sender) hasLargeRecord(chunk []*kgo.Record) bool {
-	return slices.ContainsFunc(chunk, func(r *kgo.Record) bool { return recordBytes(r)+admin.BatchOverheadBytes > s.batchBytes })
-}
-
-// tryCurrentTopic is the flight's try, with a second attempt if the topic was created again. A
-// franz-go client never adopts the new topic id, so that needs new clients.
-func (s *sender) tryCurrentTopic(client *kgo.Client, chunk []*kgo.Record) []*delivery {
-	ended := s.flight.try(client, chunk)
-	var again []*kgo.Record
-	var others []*delivery
-	for _, d := range ended {
-		if errors.Is(d.err, kerr.UnknownTopicID) {
-			again = append(again, d.record)
-		} else {
-			others = append(others, d)
-		}
-	}
+// tryCurrentTopic is try, with a second attempt if the topic was created again. A franz-go client never
+// adopts the new topic id, so that needs a new client.
+func (s *sender) tryCurrentTopic(chunk []*kgo.Record) map[*kgo.Record]error {
+	failed := s.try(chunk)
+	again := slices.DeleteFunc(slices.Clone(chunk), func(r *kgo.Record) bool { return !errors.Is(failed[r], kerr.UnknownTopicID) })
 	if len(again) == 0 {
-		return ended
+		return failed
 	}
 	if err := s.connect(); err != nil {
-		return ended
+		return failed
 	}
-	return append(others, s.flight.try(s.clientFor(again), again)...)
+	failedAgain := s.try(again)
+	for _, r := range again {
+		failed[r] = failedAgain[r]
+	}
+	return failed
 }
 
-func (s *sender) clientFor(chunk []*kgo.Record) *kgo.Client {
-	// Without idempotence, only one request is in flight, so small batches are slow over a long link.
-	fillRequests := !s.settings.Idempotent() && !s.settings.Has("batch.size")
-	if s.unacknowledged || fillRequests || s.hasLargeRecord(chunk) {
-		return s.large
+// try produces a chunk, and returns the errors of the records that have failed.
+//
+// franz-go may send the records of a partition without a leader to a bootstrap broker, and with acks=0 no response
+// would report their loss. So try takes such a chunk back, and waits. That time counts from the input, because
+// the chunks of acks=0 are small, and wait one after another.
+func (s *sender) try(chunk []*kgo.Record) map[*kgo.Record]error {
+	notice := sync.OnceFunc(func() {
+		fmt.Fprintln(s.stderr, "still waiting for a partition's leader, at most for delivery.timeout.ms")
+	})
+	for began := time.Now(); len(chunk) > 0; {
+		a := s.buffer(chunk)
+		if len(a.leaderless) == 0 {
+			s.flush(a)
+			return a.failed
+		}
+		_ = s.client.AbortBufferedRecords(context.Background()) // only its context can fail it
+		a.cancel(nil)
+		if time.Since(chunk[len(chunk)-1].Timestamp) > s.settings.Millis("delivery.timeout.ms") {
+			for _, r := range a.leaderless {
+				s.reportLost(r, errDeliveryTimeout)
+			}
+			chunk = slices.DeleteFunc(slices.Clone(chunk), func(r *kgo.Record) bool { return slices.Contains(a.leaderless, r) })
+		}
+		if time.Since(began) > noticeDelay {
+			notice()
+		}
+		s.client.ForceMetadataRefresh()
+		time.Sleep(checkInterval)
 	}
-	return s.small
+	return nil
 }
 
 func (s *sender) reportLost(r *kgo.Record, err error) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ func newOutage(t *testing.T, props map[string]string) outage {
 		t.Fatal(err)
 	}
 	t.Cleanup(sender.close)
-	if _, err := kadm.NewClient(sender.large).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(sender.client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	o := outage{t, sender, c, c.Leader("t", 0), c.Brokers()[0]}
@@ -42,7 +43,6 @@ func newOutage(t *testing.T, props map[string]string) outage {
 	}
 	o.awaitLeader()
 	o.write("stored")
-	o.finish()
 	c.AwaitRecords("t", 1)
 	o.leader.Stop()
 	return o
@@ -71,7 +71,7 @@ func (o outage) awaitLeader() {
 	})
 }
 
-// reconnect replaces the clients with ones that have never known the leader.
+// reconnect replaces the client with one that has never known the leader.
 func (o outage) reconnect() {
 	o.Helper()
 	o.options = append(o.options, kgo.SeedBrokers(o.other.Addr()))
@@ -79,7 +79,7 @@ func (o outage) reconnect() {
 		if err := o.connect(); err != nil {
 			o.Fatal(err)
 		}
-		metadata, err := kadm.NewClient(o.small).Metadata(o.Context(), "t")
+		metadata, err := kadm.NewClient(o.client).Metadata(o.Context(), "t")
 		return err == nil && metadata.Topics["t"].Partitions[0].Leader < 0
 	})
 }
@@ -92,7 +92,6 @@ func (o outage) write(values ...string) {
 
 func (o outage) expect(lost int, want ...string) {
 	o.Helper()
-	o.finish()
 	var got []string
 	for _, r := range o.cluster.Records("t") {
 		got = append(got, string(r.Value))
@@ -102,58 +101,33 @@ func (o outage) expect(lost int, want ...string) {
 	}
 }
 
-func TestRecordsBehindAnExpiredOneKeepTheirOwnDeadline(t *testing.T) {
-	o := newOutage(t, nil)
-	o.write("expires", "second", "third")
-	o.flight.deliveries[0].deadline = time.Now()
-	for o.lost == 0 {
-		o.resume()
-	}
-	o.write("fourth")
-	o.leader.Start()
-	o.expect(1, "stored", "second", "third", "fourth")
-}
-
-func TestRecordsThatHaveHadALeaderExpireTogether(t *testing.T) {
-	o := newOutage(t, nil)
-	o.write("old", "young")
-	old := o.flight.deliveries[0]
-	o.leader.Start()
-	o.until("the client to know the leader", func() bool {
-		o.flight.client.ForceMetadataRefresh()
-		return !o.flight.leaderless(old)
-	})
-	old.deadline = time.Now().Add(-time.Second)
-	o.flight.expire(time.Now())
-	o.expect(0, "stored", "old", "young")
-}
-
-// No response would report a batch that has grown past the topic's limit.
-func TestUnacknowledgedRecordsDoNotJoinTheWaitingOnes(t *testing.T) {
+func TestUnacknowledgedRecordsWithoutALeaderAreCounted(t *testing.T) {
 	o := newOutage(t, map[string]string{"acks": "0"})
 	o.reconnect()
-	o.write("first")
-	o.flight.deliveries[0].record.Timestamp = time.Now().Add(500*time.Millisecond - o.settings.Millis("delivery.timeout.ms"))
-	o.write("next")
-	if o.lost != 1 || len(o.flight.deliveries) != 1 {
-		t.Errorf("%d records are lost and %d wait, want 1 and 1", o.lost, len(o.flight.deliveries))
+	o.send([]*kgo.Record{{Topic: "t", Timestamp: time.Now().Add(-o.settings.Millis("delivery.timeout.ms"))}})
+	if o.lost != 1 {
+		t.Errorf("%d records are lost, want 1", o.lost)
 	}
 }
+
+// partitioned tells when the client has given a record its partition.
+type partitioned struct{ atomic.Bool }
+
+func (p *partitioned) OnProduceRecordPartitioned(*kgo.Record, int32) { p.Store(true) }
 
 func TestProducerThatStartsWithoutALeaderLosesNothing(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"acks", "retries"} {
 		t.Run(key+"=0", func(t *testing.T) {
 			o := newOutage(t, map[string]string{key: "0"})
+			hook := new(partitioned)
+			o.options = append(o.options, kgo.WithHooks(hook))
 			o.reconnect()
-			o.write("waits")
-			o.resume()
-			if o.flight.empty() {
-				t.Fatal("the record does not wait")
-			}
+			var writer sync.WaitGroup
+			writer.Go(func() { o.write("waits") })
+			o.until("the record to wait", hook.Load)
 			o.leader.Start()
-			o.awaitLeader()
-			o.finish()
+			writer.Wait()
 			o.cluster.AwaitRecords("t", 2)
 			o.expect(0, "stored", "waits")
 		})

@@ -1,0 +1,122 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	noticeDelay   = 5 * time.Second
+	checkInterval = 50 * time.Millisecond
+)
+
+var (
+	errNoMetadata      = errors.New("the topic does not exist, or no broker responded within max.block.ms")
+	errInterrupted     = errors.New("interrupted while the topic did not exist, or no broker responded")
+	errDeliveryTimeout = errors.New("the partition had no reachable leader, or too few in-sync replicas, for delivery.timeout.ms")
+)
+
+// attempt is one chunk in the client, and the context of its records. Cancelling it fails those that still wait.
+type attempt struct {
+	context.Context
+	cancel   context.CancelCauseFunc
+	assigned chan struct{} // closed when each record has a partition, or has failed
+
+	mu         sync.Mutex
+	unassigned int
+	leaderless []*kgo.Record // only with acks=0
+	failed     map[*kgo.Record]error
+}
+
+// buffer hands a chunk to the client, and waits until each record has a partition. The client sends nothing
+// before flush, so no record can overtake a refused one.
+func (s *sender) buffer(chunk []*kgo.Record) *attempt {
+	a := &attempt{assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
+	a.Context, a.cancel = context.WithCancelCause(context.Background())
+	promise := a.end
+	for _, r := range chunk {
+		r.Context = a
+		s.client.Produce(a, r, promise)
+	}
+	notice := time.After(noticeDelay)
+	timeout := time.After(s.settings.Millis("max.block.ms"))
+	interrupted := s.interrupted
+	cause := errNoMetadata
+	for {
+		select {
+		case <-a.assigned:
+			return a
+		case <-notice:
+			fmt.Fprintf(s.stderr, "still waiting for the metadata of topic %s, at most for max.block.ms; "+
+				"check the topic, the address, and whether the broker needs TLS or SASL\n", chunk[0].Topic)
+		case <-interrupted:
+			interrupted = nil
+			timeout = time.After(time.Second)
+			cause = errInterrupted
+		case <-timeout:
+			a.cancel(cause)
+		}
+	}
+}
+
+// flush sends an attempt's records until each is acknowledged or has failed.
+func (s *sender) flush(a *attempt) {
+	defer a.cancel(nil)
+	flushed := make(chan error, 1)
+	go func() { flushed <- s.client.Flush(context.Background()) }()
+	notice := time.After(noticeDelay)
+	timeout := time.After(s.settings.Millis("delivery.timeout.ms"))
+	for {
+		select {
+		case <-flushed:
+			return
+		case <-notice:
+			fmt.Fprintln(s.stderr, "still waiting for an acknowledgement, at most for delivery.timeout.ms; "+
+				"ottla topics --describe shows whether each partition has a leader and min.insync.replicas")
+		case <-timeout:
+			a.cancel(errDeliveryTimeout)
+			s.client.ForceMetadataRefresh() // without a leader, only that makes the client check the context
+			timeout = time.After(checkInterval)
+		}
+	}
+}
+
+// OnProduceRecordPartitioned implements kgo.HookProduceRecordPartitioned.
+func (s *sender) OnProduceRecordPartitioned(r *kgo.Record, broker int32) {
+	a, _ := r.Context.(*attempt)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if s.unacknowledged {
+		if _, _, err := s.client.PartitionLeader(r.Topic, r.Partition); broker < 0 || errors.Is(err, kerr.LeaderNotAvailable) {
+			a.leaderless = append(a.leaderless, r)
+		}
+	}
+	a.countAssigned()
+}
+
+// end is the promise of every record.
+func (a *attempt) end(r *kgo.Record, err error) {
+	if err == nil {
+		return
+	}
+	if a.Err() != nil {
+		err = context.Cause(a)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.failed[r] = err
+	a.countAssigned()
+}
+
+func (a *attempt) countAssigned() {
+	a.unassigned--
+	if a.unassigned == 0 {
+		close(a.assigned)
+	}
+}
