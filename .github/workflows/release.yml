@@ -26,11 +26,11 @@ jobs:
         with:
           fetch-depth: 0 # the build compares the tag with the version
           persist-credentials: false
-      - name: Install the tools of the tests
+      - name: Install the tools of the build and the tests
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install -y --no-install-recommends curl iproute2 openssl rpm umoci
+          apt-get install -y --no-install-recommends curl default-jdk-headless iproute2 maven openssl rpm umoci
       - name: Build the packages
         run: go -C packaging run .
       - name: Test those of this platform
