@@ -2,7 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"hash/crc32"
 	"regexp"
 	"slices"
 	"strings"
@@ -55,11 +54,10 @@ func (k *cursor) compareLast(fetched []byte) bool {
 func recordChecksum(b record.Batch, offset int64) uint32 {
 	var dec record.Decompressor
 	defer dec.Release()
-	var r record.Record
-	for it := b.Iter(&dec); it.Next(&r); {
+	var r record.Fingerprint
+	for it := b.Fingerprints(&dec); it.Next(&r); {
 		if r.Offset == offset {
-			sum := crc32.Update(uint32(r.Timestamp), crc32.IEEETable, r.Key)
-			return max(crc32.Update(sum, crc32.IEEETable, r.Value), 1)
+			return max(r.Checksum, 1)
 		}
 	}
 	return 0

@@ -2,9 +2,9 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
-	"hash/maphash"
 	"math"
 	"sync"
 
@@ -100,9 +100,8 @@ func appendConverted(dst []byte, message record.Batch) ([]byte, error) {
 	if message.TimestampType() == record.LogAppendTime {
 		b.SetLogAppendTime(message.MaxTimestamp())
 	}
-	dec := new(record.Decompressor)
 	var r record.Record
-	it := message.Iter(dec)
+	it := message.IterToKeep()
 	for it.Next(&r) {
 		b.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value)
 	}
@@ -168,31 +167,38 @@ func compareLast(local, fetched record.Batch) (likeness, error) {
 	case fetched.LastOffset() == last && bytes.Equal(local[crcPosition:], fetched[crcPosition:]):
 		return same, nil
 	}
-	// The two clusters compact at different times, so the batches may hold different subsets.
-	seed := maphash.MakeSeed()
-	ours, err := digests(local, seed)
-	if err != nil {
-		return different, err
-	}
-	theirs, err := digests(fetched, seed)
+	return compareRecords(local, fetched)
+}
+
+// compareRecords compares the records at the offsets that both batches have. The two clusters compact
+// at different times, so the batches may hold different subsets.
+func compareRecords(local, fetched record.Batch) (likeness, error) {
 	result := compactedAway
-	if fetched.LastOffset() != last { // compaction keeps boundaries, so only a record in common explains this
+	if fetched.LastOffset() != local.LastOffset() { // compaction keeps boundaries, so only a record in common explains this
 		result = different
 	}
-	for offset, digest := range theirs {
-		if other, ok := ours[offset]; ok && other != digest {
-			return different, err
-		} else if ok {
-			result = same
+	ours, theirs := local.Fingerprints(nil), fetched.Fingerprints(nil)
+	var our, their record.Fingerprint
+	hasOurs := ours.Next(&our)
+	for theirs.Next(&their) {
+		for hasOurs && our.Offset < their.Offset {
+			hasOurs = ours.Next(&our)
 		}
+		if !hasOurs || our.Offset != their.Offset {
+			continue
+		}
+		if our != their {
+			return different, nil
+		}
+		result = same
 	}
-	return result, err
+	return result, cmp.Or(ours.Err(), theirs.Err())
 }
 
 // compareFiller checks that the source still has no record at the offsets of a filler.
 func compareFiller(filler, fetched record.Batch) (likeness, error) {
-	var r record.Record
-	it := fetched.Iter(new(record.Decompressor))
+	var r record.Fingerprint
+	it := fetched.Fingerprints(nil)
 	for it.Next(&r) {
 		if filler.BaseOffset() <= r.Offset && r.Offset <= filler.LastOffset() {
 			return different, nil
@@ -220,16 +226,4 @@ func withoutOverlap(batches []byte, end int64, lastBatch func() (record.Batch, e
 	}
 	rest, err := source.BatchFrom(first, end)
 	return append(rest, batches[len(first):]...), err
-}
-
-// digests returns a hash of each record of a batch, by offset.
-func digests(b record.Batch, seed maphash.Seed) (map[int64]uint64, error) {
-	type content struct{ timestamp, key, value uint64 }
-	all := map[int64]uint64{}
-	var r record.Record
-	it := b.Iter(new(record.Decompressor))
-	for it.Next(&r) {
-		all[r.Offset] = maphash.Comparable(seed, content{uint64(r.Timestamp), maphash.Bytes(seed, r.Key), maphash.Bytes(seed, r.Value)})
-	}
-	return all, it.Err()
 }

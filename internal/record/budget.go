@@ -11,31 +11,37 @@ import (
 // small window. A snappy block, a zstd window, a record that Iter returns and a batch that is
 // recompressed have to be in memory as a whole, and the sender chooses their size.
 const (
-	// MaxBuffered is the most decompressed bytes of one batch that a node holds at a time.
+	// MaxBuffered is the most decompressed bytes of one batch that any reader holds at a time.
 	MaxBuffered = 128 << 20
-	// smallBuffer is how much a Decompressor may hold without the one large slot. It is above the
+	// smallBuffer is how much a Decompressor may hold without a large slot. It is above the
 	// zstd windows and lz4 blocks that clients use by default.
 	smallBuffer = 9 << 20
+	// memoryPerLargeSlot keeps the large buffers to an eighth of the memory.
+	memoryPerLargeSlot = 8 * MaxBuffered
+	// maxHeaders keeps a record's headers within MaxBuffered. One takes 48 bytes in memory, and as few
+	// as 2 in a batch.
+	maxHeaders = 1 << 21
 )
 
 // A pooled Decompressor holds one of batchSlots while a batch is open, and largeSlot as well once it
-// needs more than smallBuffer. The holder of largeSlot waits for nothing, so no deadlock is possible.
+// needs more than smallBuffer. A holder of largeSlot waits for nothing, so no deadlock is possible.
 var (
 	batchSlots = newSlots(max(8, runtime.GOMAXPROCS(0)))
 	largeSlot  = newSlots(1)
-
-	errTooMuchBuffered = fmt.Errorf("more than %d decompressed bytes would have to be held in memory", MaxBuffered)
 )
+
+// ErrTooLarge is the cause of an error about a batch that may be valid, but does not fit into MaxBuffered.
+var ErrTooLarge = fmt.Errorf("more than %d decompressed bytes would have to be held in memory", MaxBuffered)
+
+// SizeForMemory lets a process with so much memory hold more than one large batch at a time.
+func SizeForMemory(bytes int64) { largeSlot.growTo(int(bytes / memoryPerLargeSlot)) }
 
 // reserve waits until d may hold n decompressed bytes.
 func (d *Decompressor) reserve(n int) error {
-	if !d.pooled {
-		return nil
-	}
 	if n > MaxBuffered {
-		return errTooMuchBuffered
+		return ErrTooLarge
 	}
-	if unshared.Load() {
+	if !d.pooled || unshared.Load() {
 		return nil
 	}
 	if !d.hasSlot {
@@ -67,14 +73,26 @@ type slots struct {
 
 	mu       sync.Mutex
 	released sync.Cond
+	size     int
 	handed   int // slots that were released to waiters, and are not taken yet
 }
 
 func newSlots(n int) *slots {
-	s := new(slots)
+	s := &slots{size: n}
 	s.released.L = &s.mu
 	s.free.Store(int64(n))
 	return s
+}
+
+// growTo raises the number of slots to n, unless there are more already.
+func (s *slots) growTo(n int) {
+	s.mu.Lock()
+	added := max(n-s.size, 0)
+	s.size += added
+	s.mu.Unlock()
+	for range added {
+		s.release()
+	}
 }
 
 func (s *slots) acquire() {

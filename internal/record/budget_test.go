@@ -34,7 +34,7 @@ func TestAnOversizedSnappyBlockIsRefusedBeforeItIsAllocated(t *testing.T) {
 	defer dec.Release()
 	block := append(binary.AppendUvarint(nil, MaxBuffered+1), make([]byte, MaxBuffered/20)...)
 	out, err := dec.Decompress(nil, block, Snappy)
-	if err == nil || !strings.Contains(err.Error(), errTooMuchBuffered.Error()) || cap(out) > 0 {
+	if err == nil || !strings.Contains(err.Error(), ErrTooLarge.Error()) || cap(out) > 0 {
 		t.Errorf("allocated %d bytes: %v", cap(out), err)
 	}
 }

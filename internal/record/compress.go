@@ -3,6 +3,7 @@ package record
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -38,10 +39,11 @@ func Compress(dst, src []byte, codec Compression, level int) ([]byte, error) {
 var (
 	lz4Compressors     = sync.Pool{New: func() any { return new(lz4.Compressor) }}
 	lz4DeepCompressors = sync.Pool{New: func() any { return new(lz4.CompressorHC) }}
-	gzipCompressors    [11]sync.Pool // by level + 1: *gzip.Writer
+	gzipCompressors    [11]sync.Pool                            // by level + 1: *gzip.Writer
+	zstdCompressors    [zstd.SpeedBestCompression + 1]sync.Pool // by level: *zstd.Encoder
 
-	zstdEncodersMu sync.Mutex
-	zstdEncoders   = map[zstd.EncoderLevel]*zstd.Encoder{}
+	// zstdSlots bounds the encoders in use, each of which takes megabytes. A holder waits for nothing.
+	zstdSlots = newSlots(max(2, runtime.GOMAXPROCS(0)))
 )
 
 func gzipCompress(dst, src []byte, level int) ([]byte, error) {
@@ -72,21 +74,21 @@ func gzipCompress(dst, src []byte, level int) ([]byte, error) {
 // zstdCompress maps libzstd's levels to the nearest of the library's four.
 func zstdCompress(dst, src []byte, level int) ([]byte, error) {
 	l := zstd.EncoderLevelFromZstd(level)
-	zstdEncodersMu.Lock()
-	e := zstdEncoders[l]
-	isShared := !unshared.Load()
-	if e == nil || !isShared {
+	pool := &zstdCompressors[l]
+	if unshared.Load() {
+		pool = new(sync.Pool)
+	} else {
+		zstdSlots.acquire()
+		defer zstdSlots.release()
+	}
+	e, _ := pool.Get().(*zstd.Encoder)
+	if e == nil {
 		var err error
-		// EncodeAll may be called from many goroutines; each running call costs one encoder's memory.
-		e, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(l), zstd.WithEncoderConcurrency(2), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
+		e, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(l), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
 		if err != nil {
-			zstdEncodersMu.Unlock()
 			return dst, fmt.Errorf("zstd: %w", err)
 		}
-		if isShared {
-			zstdEncoders[l] = e
-		}
 	}
-	zstdEncodersMu.Unlock()
+	defer pool.Put(e)
 	return e.EncodeAll(src, dst), nil
 }

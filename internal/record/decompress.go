@@ -53,7 +53,7 @@ type Decompressor struct {
 
 	window []byte // what Iter and Validate look at
 
-	pooled                bool // the bounds of budget.go apply
+	pooled                bool // it takes the slots of budget.go
 	hasSlot, hasLargeSlot bool
 }
 
@@ -111,7 +111,7 @@ func (d *Decompressor) fill(buf []byte) ([]byte, error) {
 	for len(buf) == before {
 		err := d.reserve(before)
 		if err != nil {
-			return buf, decompressf("%s: %v", d.codec, err)
+			return buf, decompressf("%s: %w", d.codec, err)
 		}
 		switch d.codec {
 		case None:
@@ -135,7 +135,7 @@ func (d *Decompressor) fill(buf []byte) ([]byte, error) {
 			return buf, io.EOF
 		}
 		if err != nil {
-			return buf, decompressf("%s: %v", d.codec, err)
+			return buf, decompressf("%s: %w", d.codec, err)
 		}
 	}
 	limit := d.limit
@@ -154,6 +154,31 @@ func (d *Decompressor) Decompress(dst, src []byte, codec Compression) ([]byte, e
 	d.open(codec, src)
 	defer d.close()
 	return d.readAll(dst)
+}
+
+// Decompressed returns what src decompresses to, in memory of its own. It measures a large result
+// first, so that it allocates once, and fails with ErrTooLarge before it has allocated much.
+func Decompressed(src []byte, codec Compression) ([]byte, error) {
+	d := GetDecompressor()
+	defer d.Release()
+	d.open(codec, src)
+	d.window = d.window[:0]
+	var err error
+	for err == nil && d.produced <= MaxBuffered {
+		if len(d.window) > smallBuffer {
+			d.window = d.window[:0]
+		}
+		d.window, err = d.fill(d.window)
+	}
+	switch {
+	case err == nil:
+		return nil, decompressf("%s: %w", codec, ErrTooLarge)
+	case !errors.Is(err, io.EOF):
+		return nil, err
+	case d.produced == int64(len(d.window)):
+		return bytes.Clone(d.window), nil
+	}
+	return d.Decompress(make([]byte, 0, d.produced+streamChunk), src, codec)
 }
 
 // readAll appends the rest of the open batch to dst.

@@ -27,12 +27,17 @@ type Error struct {
 	Records []RecordError // what is wrong with single records (KIP-467), by rising index
 	// More is how many further record errors were left out of Records.
 	More int
+
+	isTooLarge bool
 }
 
 func (e *Error) Error() string { return e.Kind.Name + ": " + e.Reason }
 
 // Unwrap returns the kind, for errors.Is and kerr.Code.
 func (e *Error) Unwrap() error { return e.Kind }
+
+// Is reports whether the error's cause is ErrTooLarge, for errors.Is.
+func (e *Error) Is(target error) bool { return e.isTooLarge && target == ErrTooLarge }
 
 // RecordError is what is wrong with one record of a batch.
 type RecordError struct {
@@ -78,5 +83,6 @@ func corruptf(format string, args ...any) error {
 }
 
 func decompressf(format string, args ...any) error {
-	return &Error{Kind: kerr.UnknownServerError, Reason: fmt.Sprintf(format, args...)}
+	cause := fmt.Errorf(format, args...)
+	return &Error{Kind: kerr.UnknownServerError, Reason: cause.Error(), isTooLarge: errors.Is(cause, ErrTooLarge)}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 )
 
 // Header is one header of a record. Value is nil for null.
@@ -81,6 +82,10 @@ func (b Batch) Iter(dec *Decompressor) Iter {
 	return it
 }
 
+// IterToKeep is Iter for a caller that keeps all records, as in a Builder. It fails once the whole
+// batch has decompressed to more than MaxBuffered.
+func (b Batch) IterToKeep() Iter { return b.Iter(&Decompressor{limit: MaxBuffered}) }
+
 // Err is what ended the iteration early, nil if nothing did.
 func (it *Iter) Err() error { return it.err }
 
@@ -108,11 +113,26 @@ func (it *Iter) Next(r *Record) bool {
 		case at < 0 && len(it.win)-it.pos >= 5:
 			it.err = invalidf("record %d has a size that is no varint", it.index)
 			return false
+		case at > 0 && it.dec != nil && len(it.win)-it.pos > keepBuffer:
+			it.err = it.makeRoom(at - it.pos + int(size))
 		}
-		if !it.refill() {
+		if it.err != nil || !it.refill() {
 			return false
 		}
 	}
+}
+
+// makeRoom enlarges the window in one step for a large record, or refuses the record. Growing chunk
+// by chunk would allocate five times its size.
+func (it *Iter) makeRoom(size int) error {
+	if err := it.dec.reserve(size); err != nil {
+		return decompressf("record %d has %d bytes: %w", it.index, size, err)
+	}
+	if cap(it.win) < size {
+		it.win = append(make([]byte, 0, size+streamChunk), it.win[it.pos:]...)
+		it.pos = 0
+	}
+	return nil
 }
 
 // refill moves what is left of the window to its front and appends the next chunk.
@@ -188,7 +208,11 @@ func (it *Iter) parse(r *Record, body []byte, next int) bool {
 	if i < 0 || headers < 0 || int(headers) > (len(body)-i)/2 {
 		return it.malformed()
 	}
-	r.Headers = r.Headers[:0]
+	if headers > maxHeaders {
+		it.err = decompressf("record %d has %d headers: %w", it.index, headers, ErrTooLarge)
+		return false
+	}
+	r.Headers = slices.Grow(r.Headers[:0], int(headers))
 	for range headers {
 		var h Header
 		if h.Key, i = field(body, i); i < 0 || h.Key == nil {

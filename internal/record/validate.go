@@ -435,6 +435,8 @@ type cursor struct {
 	most int32         // as in walk
 	read int64         // bytes taken
 	err  error
+
+	sums *fingerprinter // if set, it is given each key, value and header
 }
 
 // meta is what validation needs of a record.
@@ -452,9 +454,12 @@ func (c *cursor) record(index int32) (meta, error) {
 		return m, tooLarge(index, size, c.most)
 	}
 	start := c.read
-	c.skip(1)
+	c.byte() // attributes
 	m.timestampDelta = c.varlong()
 	m.offsetDelta = c.varint()
+	if c.sums != nil {
+		c.sums.begin(m.timestampDelta)
+	}
 	key := c.varint()
 	m.nullKey = key < 0
 	c.skip(key)
@@ -510,13 +515,19 @@ func (c *cursor) byte() byte {
 	return b
 }
 
-// skip passes n bytes; none if n is negative, which is null.
+// skip passes a field of n bytes; none if n is negative, which is null.
 func (c *cursor) skip(n int32) {
+	if c.sums != nil {
+		c.sums.beginField(n)
+	}
 	for left := int(n); left > 0; {
 		if len(c.win) == 0 && !c.fill() {
 			return
 		}
 		k := min(left, len(c.win))
+		if c.sums != nil {
+			c.sums.write(c.win[:k])
+		}
 		c.win = c.win[k:]
 		c.read += int64(k)
 		left -= k

@@ -1,7 +1,6 @@
 package upkeep
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -203,9 +202,9 @@ type stream struct {
 	position    int64                              // of the next read
 	read        func(offset int64) ([]byte, error) // returns nothing at the end of the log
 	batches     []byte
-	iter        *record.Iter
+	iter        *record.Fingerprints
 	dec         record.Decompressor
-	record      record.Record
+	record      record.Fingerprint
 	err         error
 }
 
@@ -227,7 +226,7 @@ func (s *stream) next() bool {
 			return false
 		}
 		if s.batches = rest; !b.IsControl() {
-			s.iter = new(b.Iter(&s.dec))
+			s.iter = b.Fingerprints(&s.dec)
 		}
 	}
 	return false
@@ -280,7 +279,7 @@ func (c *comparison) comparePiece(p *compared, piece archive.Piece, batches []by
 				return fmt.Sprintf("the cluster lacks the record at offset %d", ours.Offset), nil
 			}
 			hasStored = stored.advance()
-		case !isSame(ours, theirs):
+		case *ours != *theirs:
 			return fmt.Sprintf("the records at offset %d differ", ours.Offset), nil
 		default:
 			c.Records++
@@ -291,12 +290,6 @@ func (c *comparison) comparePiece(p *compared, piece archive.Piece, batches []by
 		return "", fmt.Errorf("cannot compare %s: %w", name, err)
 	}
 	return "", nil
-}
-
-func isSame(a, b *record.Record) bool {
-	equal := func(x, y []byte) bool { return bytes.Equal(x, y) && (x == nil) == (y == nil) }
-	return a.Timestamp == b.Timestamp && equal(a.Key, b.Key) && equal(a.Value, b.Value) &&
-		slices.EqualFunc(a.Headers, b.Headers, func(x, y record.Header) bool { return bytes.Equal(x.Key, y.Key) && equal(x.Value, y.Value) })
 }
 
 // fetch returns the cluster's batches from an offset on, or none if its log ends there.

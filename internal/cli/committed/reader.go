@@ -7,6 +7,7 @@ package committed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -212,9 +213,9 @@ func (r *Reader) Peek(ctx context.Context, end int64) (*kgo.Record, error) {
 			break
 		}
 		options := kgo.ProcessFetchPartitionOpts{Offset: r.next, IsolationLevel: kgo.ReadCommitted(), Topic: r.Topic, Partition: r.Partition}
-		fetched, next := kgo.ProcessFetchPartition(options, p, admin.Decompressor(), nil)
-		if fetched.Err != nil {
-			return nil, fmt.Errorf("%s has unreadable records at offset %d: %w", r.Name, max(next, r.next), fetched.Err)
+		fetched, next := kgo.ProcessFetchPartition(options, p, new(admin.ResponseDecompressor), nil)
+		if fetched.Err != nil && !errors.Is(fetched.Err, admin.ErrFetchAgain) {
+			return nil, fmt.Errorf("%s has unreadable records at offset %d: %w", r.Name, max(next, r.next), admin.ExplainTooLarge(fetched.Err))
 		}
 		if next <= r.next {
 			return nil, NoRecordsError{r.Name, r.next}

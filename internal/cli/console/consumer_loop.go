@@ -26,7 +26,8 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 	if j.partition < 0 && !j.inGroup() && j.settings.Is("auto.offset.reset", "none") {
 		return stopped(s, admin.ErrNoOffset)
 	}
-	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
+	decompressor := new(admin.ResponseDecompressor)
+	client, err := kgo.NewClient(append(opts, kgo.WithDecompressor(decompressor), kgo.WithHooks(decompressor, admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func (j *consumeJob) printAll(ctx context.Context, s *command.Streams, client *k
 		if err != nil || j.count == j.maxMessages {
 			return err
 		}
-		if err := cmp.Or(unreadableBatch(fetches), j.checkErrors(s, fetches)); err != nil {
+		if err := cmp.Or(unreadableBatch(fetches, j.partition < 0), j.checkErrors(s, fetches)); err != nil {
 			return stopped(s, err)
 		}
 		client.AllowRebalance()
@@ -114,7 +115,7 @@ func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.C
 	for {
 		fetches := client.PollRecords(ctx, int(j.settings.Long("max.poll.records")))
 		records := fetches.Records()
-		if slices.ContainsFunc(records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }) || unreadableBatch(fetches) != nil {
+		if slices.ContainsFunc(records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }) || unreadableBatch(fetches, j.partition < 0) != nil {
 			return fetches, nil
 		}
 		client.MarkCommitRecords(records...) // transaction markers
@@ -135,7 +136,9 @@ func (j *consumeJob) checkErrors(s *command.Streams, fetches kgo.Fetches) error 
 		if final(fe.Err) || errors.Is(fe.Err, admin.ErrNoOffset) {
 			return produceError(fe.Err)
 		}
-		j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(fe.Err)))
+		if !errors.Is(fe.Err, admin.ErrFetchAgain) {
+			j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(admin.ExplainTooLarge(fe.Err))))
+		}
 	}
 	return nil
 }

@@ -135,7 +135,7 @@ func (j *shareJob) consume(ctx context.Context, s *command.Streams, client *kgo.
 			}
 			r.Ack(ack)
 		}
-		failure = cmp.Or(failure, err, unreadableBatch(fetches))
+		failure = cmp.Or(failure, err, unreadableBatch(fetches, false /* skipsTooLarge */))
 	}
 	return failure
 }

@@ -194,7 +194,7 @@ func (d *dump) checkTimeEntry(name string, log *BatchReader, e timeEntry, previo
 			d.timeNotFound.add(absolute(name), "Indexed offset: %d, found log offset: %d", e.offset, last)
 			return nil
 		}
-		most, it, r := record.NoTimestamp, b.Iter(nil), record.Record{}
+		most, it, r := record.NoTimestamp, b.Fingerprints(nil), record.Fingerprint{}
 		for it.Next(&r) {
 			most = max(most, r.Timestamp)
 		}

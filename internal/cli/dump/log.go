@@ -264,7 +264,11 @@ func (d *dump) batches(r *BatchReader) error {
 		if !d.deep {
 			continue
 		}
-		if last, err = d.records(r.name, batch, &dec, last); err != nil {
+		last, err = d.records(r.name, batch, &dec, last)
+		if errors.Is(err, record.ErrTooLarge) {
+			fmt.Fprintf(d.out, "| The rest of this batch is not shown: %v\n", record.ErrTooLarge)
+			last = batch.LastOffset()
+		} else if err != nil {
 			return fmt.Errorf("%s, batch at offset %d: %w", r.name, batch.BaseOffset(), err)
 		}
 	}

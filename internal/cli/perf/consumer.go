@@ -136,6 +136,9 @@ func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
 		if e, ok := errors.AsType[*kerr.Error](fetches.Err()); ok && !e.Retriable {
 			return e
 		}
+		if err := fetches.Err(); errors.Is(err, kgo.ErrMaxDecompress) {
+			return admin.ExplainTooLarge(err)
+		}
 		now.at, now.joinMs = time.Now(), c.joinMs.Load()
 		fetches.EachRecord(func(r *kgo.Record) {
 			now.records, now.bytes, last = now.records+1, now.bytes+int64(len(r.Key)+len(r.Value)), now.at

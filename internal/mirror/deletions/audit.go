@@ -109,7 +109,7 @@ func (a *Audit) read(b record.Batch, maxHoles int, isWanted func([]byte) bool, a
 			add(change{version: version{next: next + 1}, isHole: true})
 		}
 	}
-	for it.Next(&r) {
+	for a.bytes <= maxAuditBytes && it.Next(&r) {
 		addHoles(r.Offset)
 		if next = r.Offset + 1; r.Key != nil && isWanted(r.Key) {
 			add(change{version: version{next, r.Value != nil}, key: string(r.Key)})

@@ -128,7 +128,7 @@ func appendWithTombstones(dst []byte, batch record.Batch, items []restored) ([]b
 		}
 	}
 	var r record.Record
-	it := batch.Iter(new(record.Decompressor))
+	it := batch.IterToKeep()
 	for it.Next(&r) {
 		addBelow(r.Offset)
 		b.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value, r.Headers...)

@@ -18,7 +18,7 @@ func BatchFrom(batch record.Batch, offset int64) (record.Batch, error) {
 		b.SetLogAppendTime(batch.MaxTimestamp())
 	}
 	var r record.Record
-	it := batch.Iter(new(record.Decompressor))
+	it := batch.IterToKeep()
 	for it.Next(&r) {
 		if r.Offset >= offset {
 			b.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value, r.Headers...)

@@ -235,7 +235,7 @@ func (l *logCheck) checkBatches(s *segment.Segment, sc *segmentCheck) error {
 	defer f.Unpin()
 	last := s.Base - 1
 	var batchErr error
-	dec := new(record.Decompressor) // not from the shared pool, whose memory limit is meant for a running node
+	dec := new(record.Decompressor)
 	err = segment.ScanFile(f, 0, s.Size.Load(), func(h record.Batch, p int64) bool {
 		b := record.Batch(make([]byte, h.Length()))
 		if _, batchErr = f.ReadAt(b, p); batchErr != nil {
@@ -271,8 +271,8 @@ func (l *logCheck) checkBatch(
 		l.latestEpoch = max(l.latestEpoch, e)
 		l.checkEpoch(b, e)
 	}
-	var r record.Record
-	it := b.Iter(dec)
+	var r record.Fingerprint
+	it := b.Fingerprints(dec)
 	for it.Next(&r) {
 		l.totals.Records++
 		if r.Offset < checked.base || r.Offset > b.LastOffset() {

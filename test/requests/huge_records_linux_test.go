@@ -1,0 +1,66 @@
+package requests
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
+)
+
+// hugeBatch returns a small zstd batch with one record of so many MiB, which it never holds in memory.
+func hugeBatch(t *testing.T, mib int) []byte {
+	compressed := func(b []byte) []byte {
+		frame, err := record.Compress(nil, b, record.Zstd, record.DefaultLevel)
+		is(t, "error of Compress", err, nil)
+		return frame
+	}
+	fields := binary.AppendVarint([]byte{0, 0, 0, 1}, int64(mib<<20)) // attributes, deltas, a null key, the value's size
+	head := append(binary.AppendVarint(nil, int64(len(fields)+mib<<20+1)), fields...)
+	b := slices.Concat(batch(1, codec(record.Zstd))[:record.BatchHeaderSize],
+		compressed(head), bytes.Repeat(compressed(make([]byte, 1<<20)), mib), compressed([]byte{0}))
+	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-record.LogOverhead))
+	record.Batch(b).UpdateCRC()
+	return b
+}
+
+func TestToolsGoOnBesideHugeRecords(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	onlyOurs(t)
+	n := start(t)
+	n.create("t", 2)
+	is(t, "error of the huge record", n.produce("t", 0, hugeBatch(t, 500)).ErrorCode, 0)
+	for range 16 {
+		is(t, "error of a large record", n.produce("t", 1, hugeBatch(t, 30)).ErrorCode, 0)
+	}
+	store := " --store file://" + t.TempDir()
+	for _, c := range []struct{ command, want string }{
+		{"backup run --once" + store, "topics=1"},
+		{"backup verify" + store, "17 records"},
+		{
+			"console-consumer --topic t --from-beginning --max-messages 16 --timeout-ms 30000 --formatter-property print.value=false",
+			`(?s)t-0: cannot read the batch at offset 0: more than 134217728 .*total of 16 messages`,
+		},
+	} {
+		cmd := exec.CommandContext(t.Context(), servertest.Binary(t), append(strings.Fields(c.command), "--bootstrap-server", n.Bootstrap)...)
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT=256MiB")
+		out, err := cmd.CombinedOutput()
+		if err != nil || !regexp.MustCompile(c.want).Match(out) {
+			t.Fatalf("%s: %v, want %q in:\n%.2000s", c.command, err, c.want, out)
+		}
+		peak := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10
+		t.Logf("%.16s: %d MiB", c.command, peak)
+		var own syscall.Rusage // Linux starts a child's peak at that of its parent
+		is(t, "error of getrusage", syscall.Getrusage(syscall.RUSAGE_SELF, &own), nil)
+		is(t, c.command+" stays within 400 MiB", peak <= max(400, own.Maxrss>>10), true)
+	}
+}
