@@ -124,6 +124,11 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 	if err != nil {
 		return err
 	}
+	out := t.Out
+	if command.Given(t.cmd, "export") { // a remark among the rows would make them unreadable
+		t.Out = t.Err
+		defer func() { t.Out = out }()
+	}
 	var rows [][]string
 	for _, id := range ids {
 		v, err := t.view(ctx, id)
@@ -152,13 +157,7 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 		}
 	}
 	if command.Given(t.cmd, "export") {
-		for _, row := range rows {
-			if len(ids) == 1 {
-				row = row[1:]
-			}
-			fmt.Fprintln(t.Out, strings.Join(row, ","))
-		}
-		fmt.Fprintln(t.Out)
+		writePlan(out, rows, t.namesOneGroup())
 		return nil
 	}
 	columns := []column{{-15, "GROUP"}, {-15, "TOPIC"}, {10, "PARTITION"}, {0, "NEW-OFFSET"}}

@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/csv"
 	"fmt"
+	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,7 +64,7 @@ func (t *groupTool) plannedOffsets(ctx context.Context, id string) (map[storage.
 	if err != nil {
 		return nil, err
 	}
-	plan, err := parsePlan(text, id, len(command.Texts(t.cmd, "group")) == 1)
+	plan, err := parsePlan(text, id, t.namesOneGroup())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -80,9 +82,41 @@ func (t *groupTool) plannedOffsets(ctx context.Context, id string) (map[storage.
 	return plan, err
 }
 
+func (t *groupTool) namesOneGroup() bool { return len(command.Texts(t.cmd, "group")) == 1 }
+
+// plainField matches the fields that every reader of CSV takes as they are.
+var plainField = regexp.MustCompile(`^[\w./:@=-]+$`)
+
+// writePlan prints rows of group, topic, partition and offset for parsePlan. Only a group's id can need quotes.
+func writePlan(w io.Writer, rows [][]string, singleGroup bool) {
+	for _, row := range rows {
+		id, rest := row[0], strings.Join(row[1:], ",")
+		switch {
+		case singleGroup:
+			fmt.Fprintln(w, rest)
+		case plainField.MatchString(id):
+			fmt.Fprintln(w, id+","+rest)
+		default:
+			fmt.Fprintln(w, `"`+strings.ReplaceAll(id, `"`, `""`)+`",`+rest)
+		}
+	}
+	fmt.Fprintln(w)
+}
+
+// keepQuotedCRLF doubles the CR of each CRLF within quotes. encoding/csv drops one there, and would so
+// turn one group's id into another's.
+func keepQuotedCRLF(text []byte) []byte {
+	parts := bytes.Split(text, []byte(`"`))
+	for i := 1; i < len(parts); i += 2 {
+		parts[i] = bytes.ReplaceAll(parts[i], []byte("\r\n"), []byte("\r\r\n"))
+	}
+	return bytes.Join(parts, []byte(`"`))
+}
+
 // parsePlan reads lines of GROUP,TOPIC,PARTITION,OFFSET. For a single group, GROUP may be left out.
 func parsePlan(text []byte, id string, singleGroup bool) (map[storage.TopicPartition]int64, error) {
-	rows, err := csv.NewReader(bytes.NewReader(bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))))).ReadAll()
+	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff")))
+	rows, err := csv.NewReader(bytes.NewReader(keepQuotedCRLF(text))).ReadAll()
 	if err != nil {
 		return nil, err
 	}
