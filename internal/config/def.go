@@ -73,10 +73,11 @@ type ValueError struct {
 }
 
 func (e *ValueError) Error() string {
-	if e.Problem == "" {
-		return fmt.Sprintf("%s: value '%s' is invalid", e.Name, e.Value)
+	value := withoutJoinedSecret(e.Value)
+	if e.Problem == "" || value != e.Value { // the problem may quote a part of the value
+		return fmt.Sprintf("%s: value '%s' is invalid", e.Name, value)
 	}
-	return fmt.Sprintf("%s: value '%s' is invalid; %s", e.Name, e.Value, e.Problem)
+	return fmt.Sprintf("%s: value '%s' is invalid; %s", e.Name, value, e.Problem)
 }
 
 //go:embed settings.tsv
@@ -221,8 +222,10 @@ func firstBad(d *Def, items []string) string {
 
 func unique(items []string) []string {
 	var out []string
+	seen := map[string]bool{}
 	for _, item := range items {
-		if !slices.Contains(out, item) {
+		if !seen[item] {
+			seen[item] = true
 			out = append(out, item)
 		}
 	}

@@ -93,7 +93,7 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 	prefixed := overridden != nil
 	switch {
 	case !known(key):
-		return Unknown, UnknownSetting(key)
+		return Unknown, n.unknownSetting(key)
 	case d == nil, d.Status == Refused && strings.EqualFold(Trim(value), d.Default):
 		return Effective, ""
 	case d.Status != Effective:

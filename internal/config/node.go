@@ -89,7 +89,7 @@ func check(entries []Entry, problems []error) (*Node, error) {
 		return n, nil
 	}
 	for _, e := range n.Unknown {
-		problems = append(problems, n.problem(e.Key, "%s", UnknownSetting(e.Key)))
+		problems = append(problems, n.problem(e.Key, "%s", n.unknownSetting(e.Key)))
 	}
 	slices.SortStableFunc(problems, byPlace)
 	return nil, errors.Join(problems...)

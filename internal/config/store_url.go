@@ -24,6 +24,9 @@ func ParseStore(url string, properties map[string]string) (*RemoteStorage, error
 		d := storeSetting(name)
 		switch {
 		case strings.HasPrefix(key, "config.providers"):
+		case d == nil && MayBeSecret(key, properties[key]):
+			problems = append(problems, errors.New("a line is no setting of an object store, and is not shown because it may hold a secret; "+
+				"write each value on the line of its key"))
 		case d == nil || !strings.Contains(name[len("storage."):], "."):
 			problems = append(problems, fmt.Errorf("%.40q is no setting of an object store", key))
 		case r.Service.ignores(name):

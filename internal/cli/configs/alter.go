@@ -59,11 +59,27 @@ func (t *configs) alter(ctx context.Context) error {
 // configKey is what a key may be made of; $ stands in names of loggers.
 var configKey = regexp.MustCompile(`^[$a-zA-Z0-9._-]*$`)
 
+// isSetting reports whether some kind of entity has a setting, a quota or a credential of this name.
+func isSetting(key string) bool {
+	scopes := []config.Scope{config.ScopeTopic, config.ScopeGroup, config.ScopeClientMetrics}
+	return config.BrokerDef(key) != nil || undottedKey.MatchString(key) ||
+		slices.ContainsFunc(scopes, func(s config.Scope) bool { return config.Lookup(s, key) != nil })
+}
+
+// undottedKey matches the names of quotas, SCRAM credentials and top-level loggers.
+var undottedKey = regexp.MustCompile(`^([a-z_]+_(rate|percentage)|SCRAM-SHA-\d+|root|kafka|ottla)$`)
+
 // added reads --add-config and --add-config-file.
 func (t *configs) added() (map[string]string, error) {
 	added, err := admin.ReadUnresolved(command.Text(t.cmd, "add-config-file"))
 	if err != nil {
 		return nil, err
+	}
+	for key, value := range added {
+		if !isSetting(key) && config.MayBeSecret(key, value) { // a broker would quote it, or store it as a name
+			return nil, errors.New("--add-config-file has a line that is no setting, which is not shown because it may hold a secret; " +
+				"write each value on the line of its key, or give such a key with --add-config")
+		}
 	}
 	if command.Given(t.cmd, "add-config") {
 		for _, pair := range outsideBrackets(command.Text(t.cmd, "add-config"), ',') {
