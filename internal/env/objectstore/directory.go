@@ -23,11 +23,12 @@ import (
 // which is safe because tiered storage reads an object only after it has recorded the upload as
 // finished. PutIfAbsent writes a file in uploadsDir, and renames it while it holds a file lock.
 type directory struct {
-	fsys env.FS
-	root string
+	fsys  env.FS
+	root  string
+	umask fs.FileMode
 
-	cleanup  sync.Once
-	renaming sync.Mutex // spares the writers of one process the polling for the file lock
+	cleanup, lockCreated sync.Once
+	renaming             sync.Mutex // spares the writers of one process the polling for the file lock
 
 	mu       sync.Mutex
 	isClosed bool
@@ -91,8 +92,8 @@ func (d *directory) removeAbandonedUploads() {
 func (d *directory) write(r request, key string, body *io.SectionReader) error {
 	var f env.File
 	err := r.call(func(attempt) (err error) {
-		if err = d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err == nil {
-			f, err = d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+		if err = d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755&^d.umask); err == nil {
+			f, err = d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644&^d.umask)
 		}
 		return fileError(err)
 	})
@@ -108,6 +109,7 @@ func (d *directory) write(r request, key string, body *io.SectionReader) error {
 func (d *directory) renameIfAbsent(ctx context.Context, temporary, key string) error {
 	d.renaming.Lock()
 	defer d.renaming.Unlock()
+	d.lockCreated.Do(d.createLock)
 	lock, err := d.fsys.Lock(d.path(uploadsLock))
 	for errors.Is(err, env.ErrLocked) {
 		if err = sleep(ctx, time.Millisecond); err == nil { // the stall timer ends the wait
@@ -121,10 +123,17 @@ func (d *directory) renameIfAbsent(ctx context.Context, temporary, key string) e
 	if _, err := d.fsys.Stat(d.path(key)); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, env.ErrObjectExists)
 	}
-	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err != nil {
+	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755&^d.umask); err != nil {
 		return err
 	}
 	return d.fsys.Rename(d.path(temporary), d.path(key))
+}
+
+// createLock gives the lock file the mode of the objects.
+func (d *directory) createLock() {
+	if f, err := d.fsys.Open(d.path(uploadsLock), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644&^d.umask); err == nil {
+		_ = f.Close() // it is empty, and Lock reports a broken directory
+	}
 }
 
 func writePieces(r request, f env.File, body *io.SectionReader) error {
