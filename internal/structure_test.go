@@ -24,6 +24,7 @@ NONE < uuid, kerr, tree, config, acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
 NONE < striped < latency, quota, admission, storage/stall, replica/purgatory;
 tree < timeline;
+NONE < pattern < coordinator, controller/configs, mirror;
 NONE < env/awsauth;
 env/awsauth, env < env/objectstore < env/real;
 env < env/sim;
@@ -243,6 +244,7 @@ var dependencies = map[string]struct {
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore":         {[]string{"env/objectstore"}, "the request pipeline of Azure's SDK"},
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity":     {[]string{"env/objectstore"}, "Azure's workload and managed identities"},
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob": {[]string{"env/objectstore"}, "Azure Blob requests; 1.8.4 would add Apache Arrow"},
+	"golang.org/x/crypto":                                  {[]string{"security/certs"}, "checking the lengths in a JKS store; Kerberos needs the module anyway"},
 	"golang.org/x/oauth2":                                  {[]string{"env/objectstore"}, "Google's credentials, without its storage SDK of 28 MB"},
 	"github.com/xdg-go/scram":                              {[]string{"security/sasl"}, "the SCRAM server"},
 	"github.com/go-jose/go-jose/v4":                        {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},

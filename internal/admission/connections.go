@@ -42,6 +42,10 @@ const (
 
 // Connections counts the connections of one role of a node: the broker's or the controller's.
 type Connections struct {
+	// OnWait, if set before the first connection, is called when a connection starts to wait for a
+	// slot, and its result when the wait ends. Neither may block.
+	OnWait func(listener string, limit int) (done func())
+
 	log      *slog.Logger
 	rejected atomic.Int64
 
@@ -215,6 +219,10 @@ func (g *Gate) add(a *Account) bool {
 	c := g.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if limit, full := g.full(); full && c.OnWait != nil {
+		done := c.OnWait(g.name, limit)
+		defer done()
+	}
 	for ; ; c.changed.Wait() {
 		if g.closed {
 			return false

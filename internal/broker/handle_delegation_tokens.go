@@ -91,11 +91,13 @@ func (b *Broker) DescribeDelegationToken(
 	case secret == "":
 		resp.ErrorCode = kerr.DelegationTokenAuthDisabled.Code
 	default:
+		owners := map[string]bool{}
+		for _, o := range req.Owners {
+			owners[o.PrincipalType+":"+o.PrincipalName] = true
+		}
 		for token := range b.Image().DelegationTokens.All() {
-			matchesOwner := func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
-				return ownsOrRenews(token, o.PrincipalType+":"+o.PrincipalName)
-			}
-			requested := req.Owners == nil || slices.ContainsFunc(req.Owners, matchesOwner)
+			requested := req.Owners == nil || owners[token.Owner] ||
+				slices.ContainsFunc(token.Renewers, func(renewer string) bool { return owners[renewer] })
 			if requested && (ownsOrRenews(token, ctx.Principal) ||
 				ctx.May(acl.Describe, acl.ResourceDelegationToken, token.TokenId) ||
 				ctx.May(acl.DescribeTokens, acl.ResourceUser, token.Owner)) {

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -33,7 +35,7 @@ func (b *Broker) DescribeProducers(
 			p := protocol.NewDescribeProducersResponsePartitionResponse()
 			p.PartitionIndex = index
 			if topicErr != nil {
-				text := topicErr.Name + ": topic " + t.Name
+				text := fmt.Sprintf("%s: topic %.249s", topicErr.Name, t.Name) // no legal name is longer
 				p.ErrorCode, p.ErrorMessage = topicErr.Code, &text
 			} else {
 				b.describeProducers(&p, replica.TopicPartition{Topic: t.Name, Partition: index})

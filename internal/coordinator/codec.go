@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"unicode/utf16"
 
+	"github.com/ottla-io/ottla/internal/pattern"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -99,8 +100,11 @@ func JavaHash(s string) int32 {
 	return h
 }
 
-// CompilePattern compiles an RE2 expression that has to match a whole name.
+// CompilePattern compiles an RE2 expression that has to match a whole name. It refuses one that is too large.
 func CompilePattern(expr string) (matches func(name string) bool, err error) {
+	if _, err := pattern.Size(expr); err != nil {
+		return nil, err
+	}
 	re, err := regexp.Compile(expr)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/pattern"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -144,6 +145,9 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 			return def, "", invalid("a new --source needs --source-config again")
 		}
 		def.Source = spec.Source
+	}
+	if err := checkPatternSizes(spec.Topics, spec.Exclude, spec.Groups); err != nil {
+		return def, "", err
 	}
 	def.Client, def.Throttle = *cmp.Or(spec.Client, &def.Client), *cmp.Or(spec.Throttle, &def.Throttle)
 	def.Topics, def.Groups = *cmp.Or(spec.Topics, &def.Topics), *cmp.Or(spec.Groups, &def.Groups)
@@ -300,14 +304,30 @@ func inTurn(steps []func(next func(error)), done func(error)) {
 	})
 }
 
+// checkPatternSizes applies to the expressions that a request sets. Stored ones stay in use, whatever their size.
+func checkPatternSizes(expressions ...*string) error {
+	for _, e := range expressions {
+		if e == nil {
+			continue
+		}
+		if len(*e) > ledger.MaxBytes {
+			return api.Errorf(kerr.InvalidRequest, "a pattern has more than %d bytes", ledger.MaxBytes)
+		}
+		if _, err := pattern.Size(*e); errors.Is(err, pattern.ErrTooLarge) {
+			return api.Errorf(kerr.InvalidRequest, "pattern %.40q: %v", *e, err)
+		}
+	}
+	return nil
+}
+
 // planGroups lists the matching groups. With checksAccess, it fails for one that the mirror's user may not read.
 func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, checksAccess bool, plan *api.Plan, done func(error)) {
 	if def.Groups == "" {
 		done(nil)
 		return
 	}
-	pattern, _ := ledger.Pattern(def.Groups)
-	l.Groups(metadata, pattern, func(groups []source.Group, err error) {
+	selected, _ := ledger.Pattern(def.Groups)
+	l.Groups(metadata, selected, func(groups []source.Group, err error) {
 		for _, g := range groups {
 			plan.Groups = append(plan.Groups, g.ID)
 		}

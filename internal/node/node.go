@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/replaced"
 	"github.com/ottla-io/ottla/internal/broker/report"
 	"github.com/ottla-io/ottla/internal/broker/usage"
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
@@ -29,6 +30,7 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/replica/repair"
 	"github.com/ottla-io/ottla/internal/security"
@@ -141,7 +143,9 @@ func Open(o Options) (*Node, error) {
 	if n.memory, _ = o.Env.(env.MemoryOpener); o.Memory != nil {
 		n.memory = o.Memory
 	}
-	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
+	n.conditions = condition.NewSet(n.env.Now)
+	n.budgets = n.newBudgets()
+	record.SizeForMemory(n.resources.MemoryBytes)
 	n.limitDiskCalls()
 	n.initSettings()
 	n.guardClock()
@@ -180,6 +184,8 @@ func (n *Node) open() error {
 	o.Resources, o.Security = n.resources, n.security
 	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
 	o.Authorizer = n.authorizer
+	o.MemoryAlarm = n.budgets.alarm
+	o.ConnectionAlarm = budget.NewAlarm(n.env, n.conditions, condition.ConnectionLimit)
 	n.server = server.New(n.env, o)
 	// Bind the ports first. If a port is in use, Open then fails before it has written any file,
 	// and the quorum's endpoints below can use the port that was bound for port 0.

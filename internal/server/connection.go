@@ -45,6 +45,7 @@ type connection struct {
 	mu                            sync.Mutex
 	first, last                   *call         // a list of the calls whose responses have not been sent
 	callsInFlight                 int           // the calls whose responses are not fully written
+	maxCalls                      int           // the limit of callsInFlight, which depends on the last request
 	bytesInFlight                 int           // the size of their requests
 	answered                      budget.Recent // the size of the requests that have ended; see window
 	lastProduceTime               time.Duration // from the arrival of the last Produce request that has ended to its end
@@ -112,6 +113,7 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		return
 	}
 	if !conn.park(x) {
+		conn.server.opts.MemoryAlarm.Refused("ottla.parked.max.request.bytes")
 		conn.drop("too many waiting requests", fmt.Errorf("%s does not fit into ottla.parked.max.request.bytes", a))
 		x.base().finish(callSilent)
 		return
@@ -164,9 +166,9 @@ func (conn *connection) enqueue(c *call) {
 	conn.link(c)
 	conn.callsInFlight++
 	conn.bytesInFlight += c.size
-	opts := &conn.server.opts
+	conn.maxCalls = conn.server.maxCallsWith(c.api.key)
 	if !conn.paused &&
-		(conn.callsInFlight >= opts.MaxInFlight || conn.bytesInFlight >= conn.window(c.began) || conn.account.Short()) {
+		(conn.callsInFlight >= conn.maxCalls || conn.bytesInFlight >= conn.window(c.began) || conn.account.Short()) {
 		conn.paused = true
 		conn.socket.Pause()
 	}
@@ -245,8 +247,7 @@ func (conn *connection) onWritten(c *call, now time.Duration) {
 	if conn.callsInFlight == 0 {
 		conn.isDraining = false
 	}
-	opts := &conn.server.opts
-	resume := conn.paused && conn.callsInFlight <= opts.MaxInFlight/2 && conn.bytesInFlight <= conn.window(now)/2 &&
+	resume := conn.paused && conn.callsInFlight <= conn.maxCalls/2 && conn.bytesInFlight <= conn.window(now)/2 &&
 		(conn.callsInFlight == 0 || !conn.account.Short())
 	shouldClose := conn.closeWhenDone && conn.callsInFlight == 0
 	if resume && !shouldClose {
@@ -316,8 +317,13 @@ func (conn *connection) Closed(_ env.Conn, err error) {
 	case alreadyClosed || err == nil:
 	case errors.As(err, &frame):
 		conn.server.disconnects.log("invalid frame", conn, err)
-	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses),
-		errors.Is(err, admission.ErrDisplaced):
+	case errors.Is(err, admission.ErrStalledRequest):
+		conn.server.opts.MemoryAlarm.Refused("queued.max.request.bytes")
+		conn.server.disconnects.log("limit reached", conn, err)
+	case errors.Is(err, admission.ErrUnreadResponses):
+		conn.server.opts.MemoryAlarm.Refused("ottla.queued.max.response.bytes")
+		conn.server.disconnects.log("limit reached", conn, err)
+	case errors.Is(err, admission.ErrDisplaced):
 		conn.server.disconnects.log("limit reached", conn, err)
 	case errors.Is(err, env.ErrFileRead):
 		conn.server.env.Logger().Error("Closed a connection because its response could not be read from disk; check the disk",

@@ -11,6 +11,10 @@ import (
 // docs/design/backpressure.md has the queues before and after this one.
 
 const (
+	// maxProducesInFlight replaces MaxInFlight for Produce. Behind a slow follower, a write waits for
+	// that many requests of every other producer. An idempotent producer sends up to five, which
+	// should not pause its connection.
+	maxProducesInFlight = 6
 	// A connection may have as many bytes in progress as got a response in the last one to two
 	// windowPeriods, and at least minWindowBytes.
 	windowPeriod   = 250 * time.Millisecond
@@ -19,6 +23,20 @@ const (
 	// Each further one could time out, and its retry would store the records again.
 	slowResponse = time.Second
 )
+
+// maxCallsWith returns the number of requests in progress at which a request of this API pauses reading.
+func (s *Server) maxCallsWith(key int16) int {
+	switch key {
+	case protocol.KeyProduce:
+		return min(maxProducesInFlight, s.opts.MaxInFlight)
+	case protocol.KeyOffsetFetch, protocol.KeyListGroups, protocol.KeyDescribeGroups, protocol.KeyConsumerGroupDescribe,
+		protocol.KeyShareGroupDescribe, protocol.KeyStreamsGroupDescribe, protocol.KeyDescribeShareGroupOffsets,
+		protocol.KeyListTransactions, protocol.KeyDescribeTransactions:
+		// The response can be as large as a coordinator's state, and is charged only once that has built it.
+		return 1
+	}
+	return s.opts.MaxInFlight
+}
 
 // window returns the request bytes in progress at which reading pauses. The caller holds mu.
 func (conn *connection) window(now time.Duration) int {

@@ -55,6 +55,7 @@ func TestWhenAConnectionReadsItsProduceRequests(t *testing.T) {
 		sent, want      []int64
 	}{
 		"fast responses":        {80 * time.Millisecond, false, 1000, []int64{0, 0, 0, 0}, []int64{0, 0, 0, 0}},
+		"many small requests":   {80 * time.Millisecond, false, 1000, make([]int64, 8), []int64{0, 0, 0, 0, 0, 0, 80, 80}},
 		"a window that grows":   {80 * time.Millisecond, false, 600_000, []int64{0, 0, 0, 0}, []int64{0, 80, 160, 160}},
 		"a slow follower":       {80 * time.Millisecond, true, 1000, []int64{0, 0, 0}, []int64{0, 80, 160}},
 		"after a slow response": {2 * time.Second, false, 1000, []int64{0, 3000, 3000, 3000}, []int64{0, 3000, 5000, 7000}},

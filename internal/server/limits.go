@@ -21,8 +21,9 @@ type Resources struct {
 
 const (
 	assumedMemory = 8 << 30 // if MemoryBytes is unknown
-	// connectionCost is the most memory that a connection holds outside the memory budgets.
-	connectionCost = 128 << 10
+	// connectionCost is the memory that the default of max.connections allows for each connection. An
+	// idle one takes 12 KiB, or 30 KiB with TLS, so that half of the memory remains for the rest.
+	connectionCost = 64 << 10
 	// shortPoll is the default fetch wait of consumers and followers. A Fetch that may wait longer
 	// than this counts as parked; see park.
 	shortPoll = 500 * time.Millisecond
@@ -61,7 +62,12 @@ func (s *Server) initLimits() {
 	for _, kind := range []Kind{OnBroker, OnController} {
 		s.memory[kind] = admission.NewMemory(budgets)
 		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(kind, s.opts.Settings))
+		s.connections[kind].OnWait = s.onConnectionWait
 	}
+}
+
+func (s *Server) onConnectionWait(listener string, limit int) (done func()) {
+	return s.opts.ConnectionAlarm.Waiting(fmt.Sprintf("max.connections (%d) on listener %s", limit, listener))
 }
 
 func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.ConnectionLimits {
@@ -150,10 +156,16 @@ func (conn *connection) decode(x exchange, h header) error {
 	conn.decoder.Reset(h.body)
 	conn.decoder.LimitElements(min(admission.FreeElements, conn.server.maxElements), conn)
 	err := x.decode(&conn.decoder, h.version)
-	if elements := conn.decoder.Elements(); elements > conn.server.maxElements {
-		err = fmt.Errorf("it has more than %d array elements (ottla.request.max.elements)", conn.server.maxElements)
+	elements, weight := conn.decoder.Elements()+embeddedElements(x), elementWeight(x)
+	if limit := conn.server.maxElements / weight; elements > limit {
+		conn.server.opts.MemoryAlarm.Refused("ottla.request.max.elements")
+		err = fmt.Errorf("it has more than %d array elements (ottla.request.max.elements)", limit)
+		if weight > 1 {
+			err = fmt.Errorf("%w; its long group id makes each count %d times", err, weight)
+		}
 	} else if err == nil {
-		conn.decoding.lease.Decoded(elements)
+		conn.decoding.lease.Decoded(elements * weight)
+		dropRepeats(x)
 	}
 	conn.decoding = nil
 	conn.decoder.Reset(nil) // an idle connection must not keep its last frame alive

@@ -65,6 +65,7 @@ func (conn *connection) admitLoginMessage(size int) bool {
 	}
 	if err := conn.listener.loginMemory().charge(conn.address(), bytes, limit); err != nil {
 		conn.server.logins.memory.countRefusal(conn.address())
+		conn.server.opts.MemoryAlarm.Refused("the memory for SASL logins")
 		l.state = rejected
 		conn.drop("too many logins in progress", fmt.Errorf("a SASL message of %d bytes exceeds the memory limit: %w", size, err))
 		return false

@@ -31,6 +31,8 @@ type Options struct {
 	// apply.
 	Settings  *config.Node
 	Resources Resources
+	// The alarms raise a condition when clients reach one of those limits. They may be nil.
+	ConnectionAlarm, MemoryAlarm *budget.Alarm
 	// Quotas meters clients; nil means no quotas.
 	Quotas *quota.Manager
 	// Security has the listeners with TLS or SASL; nil means that all are plaintext.
@@ -39,7 +41,7 @@ type Options struct {
 	Authorizer *authz.Authorizer
 
 	// The server stops reading a connection while it has MaxInFlight unanswered requests, or
-	// unanswered requests of MaxInFlightBytes in total. With slow responses it stops earlier; see flow.go.
+	// unanswered requests of MaxInFlightBytes in total. With Produce requests it stops earlier; see flow.go.
 	MaxInFlight      int
 	MaxInFlightBytes int
 

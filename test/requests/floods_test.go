@@ -122,3 +122,6 @@ func TestMemoryOfParkedRequests(t *testing.T) {
 	is(t, "long polls stay within half the budget", n.metric("ottla_parked_request_bytes") <= 50_000, true)
 	n.servesNormally()
 }
+
+// The requests are just below ottla.request.max.elements.
+func TestMemoryOfGeneratedRequests(t *testing.T) { checkCosts(t, 65_000) }

@@ -52,6 +52,21 @@ func TestMaxConnections(t *testing.T) {
 	second.open("the other client")
 }
 
+func TestReachedLimitsRaiseConditions(t *testing.T) {
+	t.Parallel()
+	n := startCapped(t, "max.connections=20", "ottla.request.max.elements=100")
+	const connections, memory = `ottla_conditions{kind="connection_limit"}`, `ottla_conditions{kind="memory_limit"}`
+	is(t, "conditions below the limits", n.metric(connections)+n.metric(memory), 0)
+	p := n.dial()
+	p.send(0, &protocol.DescribeGroupsRequest{Groups: make([]string, 101)})
+	p.closed("a request with too many elements")
+	n.eventually("the memory condition", func() bool { return n.metric(memory) == 1 })
+	for range 21 {
+		n.dial()
+	}
+	n.eventually("the connection condition", func() bool { return n.metric(connections) == 1 })
+}
+
 // cappedNode is a node that has 512 MB.
 type cappedNode struct {
 	*node

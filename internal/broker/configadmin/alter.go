@@ -62,6 +62,7 @@ func (m *Manager) IncrementalAlterConfigs(
 		if e := errs[i]; e != nil {
 			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
 		} else if r.ResourceType != image.ResourceBrokerLogger {
+			result.ErrorCode = kerr.UnknownServerError.Code // unless the controller has a result
 			forwarded.Resources = append(forwarded.Resources, r)
 		} else if !req.ValidateOnly {
 			m.setLoggers(ctx, resources[i])
@@ -74,20 +75,7 @@ func (m *Manager) IncrementalAlterConfigs(
 	}
 	m.Forward(ctx, forwarded, func(response protocol.Response) {
 		results := response.(*protocol.IncrementalAlterConfigsResponse).Responses
-		for i := range resp.Responses {
-			result := &resp.Responses[i]
-			if errs[i] != nil || result.ResourceType == image.ResourceBrokerLogger {
-				continue
-			}
-			j := slices.IndexFunc(results, func(a incrementalResult) bool {
-				return a.ResourceType == result.ResourceType && a.ResourceName == result.ResourceName
-			})
-			if j < 0 {
-				result.ErrorCode = kerr.UnknownServerError.Code
-			} else {
-				*result = results[j]
-			}
-		}
+		mergeResults(resp.Responses, results, func(r incrementalResult) resourceKey { return resourceKey{r.ResourceType, r.ResourceName} })
 		respond(resp)
 	})
 }
@@ -124,6 +112,7 @@ func (m *Manager) AlterConfigs(
 		if e := errs[i]; e != nil {
 			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
 		} else {
+			result.ErrorCode = kerr.UnknownServerError.Code // unless the controller has a result
 			forwarded.Resources = append(forwarded.Resources, r)
 		}
 		resp.Responses = append(resp.Responses, result)
@@ -134,22 +123,28 @@ func (m *Manager) AlterConfigs(
 	}
 	m.Forward(ctx, forwarded, func(response protocol.Response) {
 		results := response.(*protocol.AlterConfigsResponse).Responses
-		for i := range resp.Responses {
-			result := &resp.Responses[i]
-			if errs[i] != nil {
-				continue
-			}
-			j := slices.IndexFunc(results, func(a legacyResult) bool {
-				return a.ResourceType == result.ResourceType && a.ResourceName == result.ResourceName
-			})
-			if j < 0 {
-				result.ErrorCode = kerr.UnknownServerError.Code
-			} else {
-				*result = results[j]
-			}
-		}
+		mergeResults(resp.Responses, results, func(r legacyResult) resourceKey { return resourceKey{r.ResourceType, r.ResourceName} })
 		respond(resp)
 	})
+}
+
+type resourceKey struct {
+	resourceType int8
+	name         string
+}
+
+// mergeResults replaces the results of the forwarded resources by the controller's, which may come in
+// any order. A resource that is listed twice is never forwarded.
+func mergeResults[R incrementalResult | legacyResult](results, fromController []R, keyOf func(R) resourceKey) {
+	positions := make(map[resourceKey]int, len(results))
+	for i, r := range results {
+		positions[keyOf(r)] = i
+	}
+	for _, r := range fromController {
+		if i, ok := positions[keyOf(r)]; ok {
+			results[i] = r
+		}
+	}
 }
 
 // The values of the incremental parameter of the validation functions.
@@ -170,17 +165,13 @@ func newError(code *kerr.Error, format string, args ...any) *apiError {
 
 // validateAll returns one error for each resource, nil where the broker finds nothing wrong.
 func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []*apiError {
-	type key struct {
-		resourceType int8
-		name         string
-	}
-	counts := map[key]int{}
+	counts := map[resourceKey]int{}
 	for _, a := range resources {
-		counts[key{a.resourceType, a.name}]++
+		counts[resourceKey{a.resourceType, a.name}]++
 	}
 	out := make([]*apiError, len(resources))
 	for i, a := range resources {
-		if counts[key{a.resourceType, a.name}] > 1 {
+		if counts[resourceKey{a.resourceType, a.name}] > 1 {
 			out[i] = newError(kerr.InvalidRequest, "resource %q is listed more than once; put its changes into one entry", a.name)
 		} else {
 			out[i] = m.validate(a, incremental)
@@ -352,18 +343,25 @@ func applyChange(values map[string]string, c configChange) *apiError {
 		if !ok {
 			old = def.Default
 		}
-		items := slices.DeleteFunc(strings.Split(old, ","), func(s string) bool { return s == "" })
-		for _, item := range strings.Split(*c.value, ",") {
-			switch has := slices.Contains(items, item); {
-			case c.op == opAppend && !has:
-				items = append(items, item)
-			case c.op == opSubtract && has:
-				items = slices.DeleteFunc(items, func(s string) bool { return s == item })
-			}
-		}
-		values[c.name] = strings.Join(items, ",")
+		values[c.name] = editList(old, c)
 	default:
 		return errUnknownOperation(c)
 	}
 	return nil
+}
+
+// editList applies an APPEND or a SUBTRACT to a comma-separated list.
+func editList(list string, c configChange) string {
+	items := slices.DeleteFunc(strings.Split(list, ","), func(s string) bool { return s == "" })
+	isListed := map[string]bool{}
+	for _, item := range items {
+		isListed[item] = true
+	}
+	for item := range strings.SplitSeq(*c.value, ",") {
+		if c.op == opAppend && !isListed[item] {
+			items = append(items, item)
+		}
+		isListed[item] = c.op == opAppend
+	}
+	return strings.Join(slices.DeleteFunc(items, func(item string) bool { return !isListed[item] }), ",")
 }

@@ -46,28 +46,42 @@ func (m *Manager) DescribeConfigs(
 	resp := protocol.NewDescribeConfigsResponse()
 	d := describer{cfg: m.cfg, img: m.image(), levels: m.Levels, includeSynonyms: req.IncludeSynonyms}
 	d.layers = d.img.Configs.Layers(m.cfg)
-	describedConfigs := 0
 	unknown := slices.IndexFunc(req.Resources, func(r protocol.DescribeConfigsRequestDescribeConfigsResource) bool {
 		return !image.IsResourceType(r.ResourceType)
 	})
 	for _, r := range req.Resources {
 		result := protocol.NewDescribeConfigsResponseDescribeConfigsResult()
 		result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
-		d.keys = r.ConfigurationKeys
+		d.keys = slices.Sorted(slices.Values(r.ConfigurationKeys))
 		switch {
 		case unknown >= 0:
 			result.ErrorCode = kerr.InvalidRequest.Code
 			result.ErrorMessage = new(fmt.Sprintf("the request has a resource of the unknown type %d", req.Resources[unknown].ResourceType))
-		case m.MaxDescribed > 0 && describedConfigs > m.MaxDescribed:
+		case m.MaxDescribed > 0 && d.cost > m.MaxDescribed:
 			result.ErrorCode = kerr.InvalidRequest.Code
-			result.ErrorMessage = new("the response would hold too many configs; describe fewer resources at once")
+			result.ErrorMessage = new("the response would hold too many configs; describe fewer resources at once, or raise ottla.request.max.elements")
 		default:
 			d.describe(&result)
 		}
-		describedConfigs += len(result.Configs)
+		d.cost += costOf(result)
 		resp.Results = append(resp.Results, result)
 	}
 	respond(resp)
+}
+
+// bytesPerConfig is the length of a name and a value that counts as one more config.
+const bytesPerConfig = 256
+
+// costOf returns how many configs a result counts as.
+func costOf(result describedResource) (configs int) {
+	for _, c := range result.Configs {
+		size := len(c.Name)
+		if c.Value != nil {
+			size += len(*c.Value)
+		}
+		configs += 1 + size/bytesPerConfig*(1+len(c.Synonyms))
+	}
+	return configs
 }
 
 // describer describes resources from one image (Kafka's ConfigHelper).
@@ -77,7 +91,8 @@ type describer struct {
 	layers          config.Layers
 	levels          *logging.Levels
 	includeSynonyms bool
-	keys            []string // the requested keys; empty for all
+	cost            int      // of the response so far, in configs
+	keys            []string // the requested keys, sorted; empty for all
 }
 
 func (d *describer) describe(r *describedResource) {
@@ -159,7 +174,9 @@ func (d *describer) describeBroker(r *describedResource) {
 		}
 	}
 	for _, e := range d.cfg.Originals() {
-		valueByName[e.Key] = e.Value
+		if !d.cfg.HidesKey(e.Key) {
+			valueByName[e.Key] = e.Value
+		}
 	}
 	for _, m := range []map[string]string{d.layers.Cluster, d.layers.Broker} {
 		for name, value := range m {
@@ -168,6 +185,7 @@ func (d *describer) describeBroker(r *describedResource) {
 	}
 	for _, name := range sortedKeys(valueByName) {
 		if !d.wants(name) {
+			d.cost++ // it was collected and sorted all the same
 			continue
 		}
 		def := config.BrokerDef(name)
@@ -251,7 +269,8 @@ func (d *describer) requestedDefs(s config.Scope, overrides map[string]string) [
 }
 
 func (d *describer) wants(name string) bool {
-	return len(d.keys) == 0 || slices.Contains(d.keys, name)
+	_, isRequested := slices.BinarySearch(d.keys, name)
+	return len(d.keys) == 0 || isRequested
 }
 
 // unitVariants are broker configs that express one value in different units, each group in order of

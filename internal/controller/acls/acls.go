@@ -125,6 +125,7 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 	resp := protocol.NewDeleteAclsResponse()
 	var records []metadata.Versioned
 	removed := map[uuid.UUID]bool{}
+	search := m.newSearch()
 	for i := range req.Filters {
 		f := &req.Filters[i]
 		filter := acl.Filter{
@@ -137,11 +138,12 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 			resp.FilterResults = append(resp.FilterResults, result)
 			continue
 		}
-		for id, r := range m.entries.All() {
-			b := bindingOf(r)
-			if !filter.Matches(b) {
-				continue
-			}
+		matches, err := search.find(filter)
+		if err != nil {
+			return operation.Result[*protocol.DeleteAclsResponse]{}, err
+		}
+		for _, r := range matches {
+			id, b := r.Id, bindingOf(r)
 			result.MatchingAcls = append(result.MatchingAcls, protocol.DeleteAclsResponseDeleteAclsMatchingAcl{
 				ResourceType: b.ResourceType, ResourceName: b.ResourceName, PatternType: b.PatternType,
 				Principal: b.Principal, Host: b.Host, Operation: b.Operation, PermissionType: b.Permission,

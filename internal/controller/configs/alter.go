@@ -101,16 +101,32 @@ func editList(list string, a Alteration) string {
 	if a.Value != nil {
 		value = *a.Value
 	}
-	for _, item := range strings.Split(value, ",") {
-		i := slices.Index(items, item)
-		switch {
-		case a.Op == OpAppend && i < 0:
+	if a.Op == OpSubtract {
+		return strings.Join(withoutItems(items, strings.Split(value, ",")), ",")
+	}
+	isListed := map[string]bool{}
+	for _, item := range items {
+		isListed[item] = true
+	}
+	for item := range strings.SplitSeq(value, ",") {
+		if !isListed[item] {
 			items = append(items, item)
-		case a.Op == OpSubtract && i >= 0:
-			items = slices.Delete(items, i, i+1)
 		}
+		isListed[item] = true
 	}
 	return strings.Join(items, ",")
+}
+
+// withoutItems removes the first occurrence of an item for each time that it is subtracted.
+func withoutItems(items, subtracted []string) []string {
+	counts := map[string]int{}
+	for _, item := range subtracted {
+		counts[item]++
+	}
+	return slices.DeleteFunc(items, func(item string) bool {
+		counts[item]--
+		return counts[item] >= 0
+	})
 }
 
 func splitNonEmpty(list string) []string {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/pattern"
 )
 
 // maxValueBytes is the longest string that the older protocol versions can carry.
@@ -266,12 +266,13 @@ func (m *Manager) validateGroup(res Resource, proposed map[string]string) error 
 		return err
 	}
 	if tags, ok := proposed["streams.rack.aware.assignment.tags"]; ok {
-		items := strings.Split(tags, ",")
-		for i := range items {
-			items[i] = strings.TrimSpace(items[i])
-			if items[i] != "" && slices.Contains(items[:i], items[i]) {
-				return invalid(res, "streams.rack.aware.assignment.tags lists %s twice", items[i])
+		seen := map[string]bool{}
+		for tag := range strings.SplitSeq(tags, ",") {
+			tag = strings.TrimSpace(tag)
+			if tag != "" && seen[tag] {
+				return invalid(res, "streams.rack.aware.assignment.tags lists %s twice", tag)
 			}
+			seen[tag] = true
 		}
 	}
 	p := parsedSettings{set, func(key string) string { return m.node.String("group." + key) }}
@@ -325,15 +326,15 @@ func validateClientMetrics(res Resource, proposed map[string]string) error {
 			return operation.Rejectf(kerr.InvalidRequest, "%s: interval.ms is %s; use 100 to 3600000", res, v)
 		}
 	}
-	for _, pattern := range splitNonEmpty(set["match"]) {
-		selector, value, ok := strings.Cut(pattern, "=")
+	for _, item := range splitNonEmpty(set["match"]) {
+		selector, value, ok := strings.Cut(item, "=")
 		if !ok || value == "" || strings.Contains(value, "=") ||
 			!slices.Contains(clientSelectors, strings.TrimSpace(selector)) {
-			return invalid(res, "match item %q is invalid; use SELECTOR=REGEX with one of %s", pattern,
+			return invalid(res, "match item %q is invalid; use SELECTOR=REGEX with one of %s", item,
 				strings.Join(clientSelectors, ", "))
 		}
-		if _, err := regexp.Compile(strings.TrimSpace(value)); err != nil {
-			return invalid(res, "match item %q is invalid: %v", pattern, err)
+		if _, err := pattern.Size(strings.TrimSpace(value)); err != nil {
+			return invalid(res, "match item %.200q is invalid: %v", item, err)
 		}
 	}
 	return nil

@@ -134,11 +134,11 @@ func ScramErrorResponse(req *protocol.AlterUserScramCredentialsRequest,
 // validate returns one alteration for each user of a request, in the order of the request.
 func (s *Scram) validate(req *protocol.AlterUserScramCredentialsRequest, version metadata.Version) []*scramAlteration {
 	var alterations []*scramAlteration
+	byUser := map[string]*scramAlteration{}
 	// add returns the user's alteration, which it creates and validates with check on the first
 	// call. A second call for the same user fails that user.
 	add := func(name string, check func() error) *scramAlteration {
-		if i := slices.IndexFunc(alterations, func(a *scramAlteration) bool { return a.name == name }); i >= 0 {
-			first := alterations[i]
+		if first := byUser[name]; first != nil {
 			if first.err == nil {
 				first.err = operation.Rejectf(kerr.DuplicateResource,
 					"the request changes user %s twice; send one change for each user", name)
@@ -146,6 +146,7 @@ func (s *Scram) validate(req *protocol.AlterUserScramCredentialsRequest, version
 			return first
 		}
 		a := &scramAlteration{name: name}
+		byUser[name] = a
 		alterations = append(alterations, a)
 		if !version.Scram() {
 			a.err = operation.Rejectf(kerr.UnsupportedVersion,

@@ -19,8 +19,12 @@ type entity []metadata.ClientQuotaRecordEntityData
 // wins.
 func entityOf(parts []protocol.AlterClientQuotasRequestEntityData) entity {
 	var e entity
-	for _, p := range parts {
-		e = slices.DeleteFunc(e, func(d metadata.ClientQuotaRecordEntityData) bool { return d.EntityType == p.EntityType })
+	seen := map[string]bool{}
+	for _, p := range slices.Backward(parts) {
+		if seen[p.EntityType] {
+			continue
+		}
+		seen[p.EntityType] = true
 		e = append(e, metadata.ClientQuotaRecordEntityData{EntityType: p.EntityType, EntityName: p.EntityName})
 	}
 	return e.sorted()

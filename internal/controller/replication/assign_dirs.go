@@ -27,6 +27,7 @@ func (m *Manager) AssignReplicasToDirs(
 		return res, err
 	}
 	var offlineReplicas []topicPartition
+	isListed := map[topicPartition]bool{}
 	for i := range req.Directories {
 		dir := &req.Directories[i]
 		dirResult := protocol.AssignReplicasToDirsResponseDirectoryData{Id: dir.Id}
@@ -52,7 +53,8 @@ func (m *Manager) AssignReplicasToDirs(
 					if record, ok := builder.Build(); ok {
 						res.Records = append(res.Records, record)
 					}
-					if offline && !slices.Contains(offlineReplicas, tp) {
+					if offline && !isListed[tp] {
+						isListed[tp] = true
 						offlineReplicas = append(offlineReplicas, tp)
 					}
 				}

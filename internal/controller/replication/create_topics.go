@@ -175,13 +175,18 @@ func (m *Manager) checkNewName(name string) error {
 func creationConfigs(t *creatableTopic) ([]configs.Alteration, error) {
 	var alterations []configs.Alteration
 	var nullKeys []string
-	for _, c := range t.Configs {
+	last := map[string]int{}
+	for i, c := range t.Configs {
+		last[c.Name] = i
+	}
+	for i, c := range t.Configs {
 		if c.Value == nil {
 			nullKeys = append(nullKeys, c.Name)
 			continue
 		}
-		alterations = slices.DeleteFunc(alterations, func(a configs.Alteration) bool { return a.Key == c.Name })
-		alterations = append(alterations, configs.Alteration{Key: c.Name, Op: configs.OpSet, Value: c.Value})
+		if i == last[c.Name] {
+			alterations = append(alterations, configs.Alteration{Key: c.Name, Op: configs.OpSet, Value: c.Value})
+		}
 	}
 	if len(nullKeys) > 0 {
 		return nil, operation.Rejectf(kerr.InvalidConfig,

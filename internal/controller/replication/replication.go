@@ -179,8 +179,9 @@ func (m *Manager) defaultDir(brokerID int32) uuid.UUID {
 	return m.cluster.DefaultDir(brokerID)
 }
 
+// errUnknownTopic cuts a name that no topic can have, because a response repeats it for each partition.
 func errUnknownTopic(name string) error {
-	return operation.Rejectf(kerr.UnknownTopicOrPartition, "topic %s does not exist", name)
+	return operation.Rejectf(kerr.UnknownTopicOrPartition, "topic %.249s does not exist", name)
 }
 
 // findByName returns a partition and its topic, or UNKNOWN_TOPIC_OR_PARTITION if either does not

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -57,14 +59,16 @@ func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest
 
 // mergeTopics appends the topics of src to dst. If dst already has a topic, it gets the partitions.
 func mergeTopics(dst, src []protocol.OffsetDeleteResponseTopic) []protocol.OffsetDeleteResponseTopic {
-next:
+	positions := make(map[string]int, len(dst))
+	for i, t := range slices.Backward(dst) {
+		positions[t.Name] = i
+	}
 	for _, f := range src {
-		for i := range dst {
-			if dst[i].Name == f.Name {
-				dst[i].Partitions = append(dst[i].Partitions, f.Partitions...)
-				continue next
-			}
+		if i, ok := positions[f.Name]; ok {
+			dst[i].Partitions = append(dst[i].Partitions, f.Partitions...)
+			continue
 		}
+		positions[f.Name] = len(dst)
 		dst = append(dst, f)
 	}
 	return dst

@@ -158,8 +158,12 @@ func (s *Service) DeleteShareGroupOffsets(
 		toDelete := make(map[uuid.UUID]bool)
 		for _, t := range req.Topics {
 			r := protocol.DeleteShareGroupOffsetsResponseTopic{TopicName: t.TopicName}
-			if topic, _ := s.host.TopicByName(t.TopicName); g.HasState(topic) {
-				r.TopicId, toDelete[topic.ID] = topic.ID, true
+			topic, _ := s.host.TopicByName(t.TopicName)
+			if _, isRepeated := toDelete[topic.ID]; !isRepeated {
+				toDelete[topic.ID] = g.HasState(topic)
+			}
+			if toDelete[topic.ID] {
+				r.TopicId = topic.ID
 			} else {
 				err := coordinator.Errorf(kerr.UnknownTopicOrPartition, "The group has no offsets for this topic.")
 				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)

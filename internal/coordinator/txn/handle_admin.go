@@ -2,12 +2,14 @@ package txn
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/pattern"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -56,9 +58,12 @@ func (s *shard) describe(id string) description {
 // ListTransactions (66), versions 0-2: v1 filters by duration (KIP-994), v2 by a pattern (KIP-1152).
 //
 // Errors: INVALID_REGULAR_EXPRESSION, COORDINATOR_LOAD_IN_PROGRESS.
-func (s *Service) ListTransactions(_ *rpc.Context, req *protocol.ListTransactionsRequest, respond func(*protocol.ListTransactionsResponse)) {
+func (s *Service) ListTransactions(ctx *rpc.Context, req *protocol.ListTransactionsRequest, respond func(*protocol.ListTransactionsResponse)) {
 	f, err := newListFilter(req)
 	if err != nil {
+		if errors.Is(err, pattern.ErrTooLarge) { // the response has no message
+			s.refusedPatterns.Note(ctx, fmt.Errorf("%w: %w", kerr.InvalidRegularExpression, err), "pattern", *req.TransactionalIdPattern)
+		}
 		respond(&protocol.ListTransactionsResponse{ErrorCode: kerr.InvalidRegularExpression.Code})
 		return
 	}
@@ -69,7 +74,15 @@ func (s *Service) ListTransactions(_ *rpc.Context, req *protocol.ListTransaction
 			respond(&protocol.ListTransactionsResponse{ErrorCode: kerr.CoordinatorLoadInProgress.Code})
 			return
 		}
-		respond(&protocol.ListTransactionsResponse{UnknownStateFilters: f.unknownStates, TransactionStates: slices.Concat(lists...)})
+		resp := &protocol.ListTransactionsResponse{UnknownStateFilters: f.unknownStates, TransactionStates: slices.Concat(lists...)}
+		if f.matchesID == nil {
+			respond(resp)
+			return
+		}
+		s.env.Go("match transactional ids", func() { // a slow pattern must not hold up a shard
+			resp.TransactionStates = slices.DeleteFunc(resp.TransactionStates, func(l listing) bool { return !f.matchesID(l.TransactionalId) })
+			respond(resp)
+		})
 	})
 	for i, p := range partitions {
 		s.runtime.Do(p, "ListTransactions", func(sh *shard) { all.Set(i, sh.list(f)) }, func(err error) {
@@ -113,9 +126,8 @@ func (s *shard) list(f listFilter) (found []listing) {
 		return (len(f.states) == 0 || f.states[t.status.String()]) && (len(f.producers) == 0 || f.producers[t.producer.ID]) &&
 			(f.longerThanMs < 0 || now-t.startMs > f.longerThanMs)
 	}) {
-		if t := s.transactions[id]; f.matchesID == nil || f.matchesID(id) {
-			found = append(found, listing{TransactionalId: id, ProducerId: t.producer.ID, TransactionState: t.status.String()})
-		}
+		t := s.transactions[id]
+		found = append(found, listing{TransactionalId: id, ProducerId: t.producer.ID, TransactionState: t.status.String()})
 	}
 	return found
 }

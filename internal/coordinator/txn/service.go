@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // StateTopic is the internal topic whose partitions hold the transactional ids.
@@ -74,11 +75,15 @@ type Service struct {
 	runtime     *coordinator.Runtime[*shard]
 	markers     coordinator.Outbox[int64, *markerWrite]
 	enlistments coordinator.Outbox[string, *enlistCall]
+
+	refusedPatterns *rpc.RejectionLog
 }
 
 // NewService makes a coordinator that has no partitions yet: OnElection brings them.
 func NewService(e env.Env, cfg Config, cluster Cluster, logs coordinator.Logs) *Service {
 	s := &Service{env: e, cfg: cfg, cluster: cluster}
+	s.refusedPatterns = rpc.NewRejectionLog(e, "Rejected a request to list transactions",
+		rpc.Mistake{Err: kerr.InvalidRegularExpression, Remedy: "use a pattern with fewer repetitions"})
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "TransactionCoordinator", Topic: StateTopic, CommitTimeout: cfg.CommitTimeout, LoadBufferSize: cfg.LoadBufferSize,
 		Budget: cfg.Budget,

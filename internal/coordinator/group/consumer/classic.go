@@ -166,19 +166,27 @@ func (g *Group) AcceptsClassic(c ClassicMember, protocolType string) error {
 	if err := g.CheckSize(membership.Heartbeat{MemberID: c.ID, InstanceID: c.InstanceID}); err != nil {
 		return err
 	}
-	if protocolType != kind.Name || !slices.ContainsFunc(c.Protocols, g.allOffer) {
+	if protocolType != kind.Name || !g.allOfferOneOf(c.Protocols) {
 		return kerr.InconsistentGroupProtocol
 	}
 	return nil
 }
 
-func (g *Group) allOffer(p ClassicProtocol) bool {
+// allOfferOneOf reports whether one of the protocols is supported by all classic members.
+func (g *Group) allOfferOneOf(protocols []ClassicProtocol) bool {
+	supporters, members := map[string]int{}, 0
 	for _, m := range g.Members {
-		if isClassic(&m.Meta) && !slices.ContainsFunc(m.Meta.ClassicMemberMetadata.SupportedProtocols, func(q ClassicProtocol) bool { return q.Name == p.Name }) {
-			return false
+		if !isClassic(&m.Meta) {
+			continue
 		}
+		for _, p := range m.Meta.ClassicMemberMetadata.SupportedProtocols {
+			if supporters[p.Name] == members { // all before this member support it, and this is no repeat
+				supporters[p.Name]++
+			}
+		}
+		members++
 	}
-	return true
+	return slices.ContainsFunc(protocols, func(p ClassicProtocol) bool { return supporters[p.Name] == members })
 }
 
 // JoinClassic is JoinGroup; newID says that the coordinator has just made up c.ID. The member epoch

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/pattern"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -14,8 +15,8 @@ type resolution = protocol.ConsumerGroupRegularExpressionValue
 
 var regexRefreshInterval = membership.Setting{Broker: "group.consumer.regex.refresh.interval.ms"}
 
-// regexBytesPerWork is the length of an expression that costs one unit of work for each topic.
-const regexBytesPerWork = 16
+// instructionsPerWork is the size of an expression that costs one unit of work for each topic.
+const instructionsPerWork = 16
 
 // matches is the sorted topics that each expression matched, before authorization.
 type matches struct {
@@ -78,7 +79,8 @@ func (g *Group) findMatches(exprs []string) (found *matches) {
 func (g *Group) cheapToMatch(exprs []string) bool {
 	work, perTopic := 0, 0
 	for _, expr := range exprs {
-		perTopic += 1 + len(expr)/regexBytesPerWork
+		size, _ := pattern.Size(expr) // match reports the error
+		perTopic += 1 + max(size, len(expr))/instructionsPerWork
 	}
 	for range g.Cluster.TopicNames() {
 		if work += perTopic; work > membership.InlineWork {

@@ -41,7 +41,8 @@ type Group struct {
 	topology *topology
 
 	// The rest is not in the log.
-	layout        *layout // nil before the first heartbeat
+	layout        *layout           // nil before the first heartbeat
+	readers       map[string]string // the index of readerOf; nil until that is called
 	progress      map[string]taskProgress
 	endpointEpoch int32         // grows when the partitions behind the members' endpoints change
 	assignFrom    time.Duration // end of the initial rebalance delay
@@ -75,14 +76,16 @@ func (g *Group) HasStoredDescription() bool { return g.stored.StoredDescriptionT
 
 // readerOf is the id of the subtopology that reads a topic.
 func (g *Group) readerOf(topic string) (id string, ok bool) {
-	if g.topology != nil {
-		for _, s := range g.topology.Subtopologies {
-			if slices.Contains(inputs(s), topic) {
-				return s.SubtopologyId, true
+	if g.readers == nil && g.topology != nil {
+		g.readers = map[string]string{}
+		for _, s := range slices.Backward(g.topology.Subtopologies) { // the first one wins
+			for _, name := range inputs(s) {
+				g.readers[name] = s.SubtopologyId
 			}
 		}
 	}
-	return "", false
+	id, ok = g.readers[topic]
+	return id, ok
 }
 
 // SubscribedTo reports whether the application runs and reads the topic.

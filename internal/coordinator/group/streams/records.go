@@ -53,7 +53,11 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	case recordtype.StreamsCurrentAssignment:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(id, currentOf(v)) })
 	case recordtype.StreamsTopology:
-		return coordinator.ReplayValue(value, func(v *topology) { g.topology, g.layout = v, nil })
+		return coordinator.ReplayValue(value, func(v *topology) {
+			g.topology = v
+			g.layout = nil
+			g.readers = nil
+		})
 	}
 	return nil
 }

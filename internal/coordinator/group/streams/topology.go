@@ -22,6 +22,13 @@ type (
 	topicConfig   = protocol.StreamsGroupTopologyValueTopicConfig
 )
 
+const (
+	// maxInputPartitions bounds the tasks of a topology, whose subtopologies can all name one large topic.
+	maxInputPartitions = 100_000
+	// maxSizingRounds bounds the passes over a topology. Each sizes at least one more link of a chain of repartition topics.
+	maxSizingRounds = 100
+)
+
 // topologyOf converts the topology of a request.
 func topologyOf(t *protocol.StreamsGroupHeartbeatRequestTopology) *topology {
 	topic := func(i protocol.StreamsGroupHeartbeatRequestTopicInfo) internalTopic {
@@ -134,8 +141,20 @@ func newLayout(t *topology, c membership.Cluster) (*layout, error) {
 			l.partitions[changelog.Name] = l.tasks[s.SubtopologyId]
 		}
 	}
+	if n := l.countInputPartitions(t); n > maxInputPartitions {
+		return nil, coordinator.Errorf(kerr.StreamsInvalidTopology, "The subtopologies read %d partitions in all, and the limit is %d.", n, maxInputPartitions)
+	}
 	l.findInternalTopics(t, c)
 	return l, nil
+}
+
+func (l *layout) countInputPartitions(t *topology) (n int64) {
+	for _, s := range t.Subtopologies {
+		for _, name := range inputs(s) {
+			n += int64(l.partitions[name])
+		}
+	}
+	return n
 }
 
 // report keeps the first problem.
@@ -172,7 +191,10 @@ func (l *layout) findSources(t *topology, c membership.Cluster) {
 // the subtopology that writes it.
 func (l *layout) sizeRepartitionTopics(t *topology) error {
 	ordered := sortedSubtopologies(t)
-	for progress := true; progress; {
+	for round, progress := 0, true; progress; round++ {
+		if round > maxSizingRounds {
+			return coordinator.Errorf(kerr.StreamsInvalidTopology, "A chain of repartition topics is longer than %d.", maxSizingRounds)
+		}
 		progress = false
 		for _, s := range ordered {
 			n := l.widest(inputs(s))
