@@ -207,6 +207,9 @@ func usableKeys(entries []keyEntry, log *slog.Logger) (keys []tls.Certificate, _
 // openJKS reads a JKS file. As in Java, an empty password skips the integrity check.
 func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
+	if !jksLengthsFit(data) {
+		return store, errors.New("the JKS file is cut off or damaged")
+	}
 	switch err := store.Load(bytes.NewReader(data), jksPassword(password)); {
 	case err == nil || !strings.Contains(err.Error(), "invalid digest"):
 		return store, err
