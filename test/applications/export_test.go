@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 func TestExportedOffsetsAreRestored(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -101,7 +102,11 @@ func TestMemoryOfUnreadResponses(t *testing.T) {
 	t.Parallel()
 	n := startCapped(t)
 	req := protocol.NewDescribeConfigsRequest()
-	req.Resources = slices.Repeat([]protocol.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: ofBroker, ResourceName: "1"}}, 8)
+	for zeros := range 8 { // each spelling of the id gets its own result
+		req.Resources = append(req.Resources, protocol.DescribeConfigsRequestDescribeConfigsResource{
+			ResourceType: ofBroker, ResourceName: strings.Repeat("0", zeros) + "1",
+		})
+	}
 	peers, _ := n.flood(200, bytes.Repeat(encoded(t, 4, 1, req), 100))
 	n.WaitFor(t, "the client has unread responses")
 	n.servesNormally()
@@ -123,5 +128,5 @@ func TestMemoryOfParkedRequests(t *testing.T) {
 	n.servesNormally()
 }
 
-// The requests are just below ottla.request.max.elements.
-func TestMemoryOfGeneratedRequests(t *testing.T) { checkCosts(t, 65_000) }
+// The requests are as large as a JoinGroup may be, which is near ottla.request.max.elements.
+func TestMemoryOfGeneratedRequests(t *testing.T) { checkCosts(t, 54_000) }
