@@ -60,6 +60,10 @@ func FuzzPrivateTags(f *testing.F) {
 			(*FetchResponsePartitionData).CompactionNotice, (*FetchResponsePartitionData).SetCompactionNotice)
 		checkTag(t, &EnvelopeResponse{UnknownTags: tag(highWatermarkTag)},
 			always((*EnvelopeResponse).HighWatermark), (*EnvelopeResponse).SetHighWatermark)
+		fetch := FetchRequest{UnknownTags: tag(knownVotersTag)}
+		if dir := fetch.KnownDirectory(0x01010101); !dir.IsZero() && !bytes.Contains(value, dir[:]) {
+			t.Errorf("the field does not have the directory %s", dir)
+		}
 		if clock := taggedTime(tag(clockTag)); !clock.IsZero() && !taggedTime([]wire.Tag{timeTag(clock)}).Equal(clock) {
 			t.Errorf("the time %v is not read back", clock)
 		}
