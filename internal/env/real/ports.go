@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/ottla-io/ottla/internal/env/bind"
 )
@@ -17,6 +18,7 @@ import (
 type Ports struct {
 	mu       sync.Mutex
 	reserved map[string]net.Listener
+	leases   []net.PacketConn // see reserveWithLease
 }
 
 // Reserve chooses ports below the ephemeral range, so that no outbound connection takes the port of
@@ -43,11 +45,30 @@ func (p *Ports) Reserve() (addr string, err error) { return p.ReserveOn("127.0.0
 func (p *Ports) ReserveOn(host string) (addr string, err error) {
 	for range 1000 {
 		addr = net.JoinHostPort(host, strconv.Itoa(nextPort()))
-		if err = p.ReserveAddr(addr); err == nil {
+		if err = p.reserveWithLease(addr); err == nil {
 			return addr, nil
 		}
 	}
 	return "", fmt.Errorf("find a free port between %d and %d: %w", firstPort, endPort, err)
+}
+
+// reserveWithLease also holds the UDP port of the same number until Close. The TCP port is free
+// while its node is down, and the lease keeps the clusters of other processes from choosing it.
+func (p *Ports) reserveWithLease(addr string) error {
+	lease, err := net.ListenPacket("udp", addr)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return err
+	}
+	if err != nil { // a sandbox may allow only TCP
+		return p.ReserveAddr(addr)
+	}
+	if err := p.ReserveAddr(addr); err != nil {
+		return errors.Join(err, lease.Close())
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.leases = append(p.leases, lease)
+	return nil
 }
 
 // FreeAddrs returns unused loopback addresses, for processes that are about to start.
@@ -90,7 +111,7 @@ func (p *Ports) Listen(addr string) (net.Listener, error) {
 	return bind.ListenBothLoopbacks(addr)
 }
 
-// Close releases the ports that no node has claimed.
+// Close releases the leases, and the ports that no node has claimed.
 func (p *Ports) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,6 +119,10 @@ func (p *Ports) Close() error {
 	for _, l := range p.reserved {
 		errs = append(errs, l.Close())
 	}
+	for _, lease := range p.leases {
+		errs = append(errs, lease.Close())
+	}
 	p.reserved = nil
+	p.leases = nil
 	return errors.Join(errs...)
 }
