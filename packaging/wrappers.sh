@@ -57,7 +57,7 @@ test) go test -count=1 -tags interop -run Wrapper . -tools "$tools" "${@:2}" ;;
 bench)
 	KAFKA_LIBS=$(../test/interop/libs.sh)
 	export KAFKA_LIBS
-	go test -tags interop -run '^$' -bench WrapperStart -benchtime 5x . -tools "$tools" "${@:2}"
+	go test -tags interop -run '^$' -v -bench WrapperStart -benchtime 5x . -tools "$tools" "${@:2}"
 	;;
 *)
 	echo "usage: $0 lint|test|bench" >&2

@@ -24,6 +24,7 @@ log.dirs=data
 // start of a Kafka node that is formatted already.
 func BenchmarkWrapperStart(b *testing.B) {
 	dist := buildWrappers(b)
+	logSizes(b, dist)
 	var kafkaMillis float64
 	b.Run("kafka", func(b *testing.B) {
 		isolate(b)
@@ -76,4 +77,8 @@ func timeKafka(b *testing.B) (millis float64) {
 	}
 	b.Fatal("Kafka exited before it had started")
 	return 0
+}
+
+func logSizes(b *testing.B, dist string) {
+	b.Log("\n" + newUser(b, dist).shell(`cd "$DIST"; wc -c ottla-*`))
 }
