@@ -213,6 +213,32 @@ func (c *Cluster) load(fsys env.FS, isEarlierRun bool) (err error) {
 // Start starts all nodes, and returns when they serve. After an error Close is to be called.
 func (c *Cluster) Start() error { return c.each((*Node).Start) }
 
+// Launch opens all nodes, and starts them in the background. The channel gets nil when all serve,
+// or the first error, since the others may wait for the failed node forever.
+func (c *Cluster) Launch() <-chan error {
+	waits := make([]func() error, len(c.Nodes))
+	var opening sync.WaitGroup
+	for i, n := range c.Nodes {
+		opening.Go(func() { waits[i] = n.launch() })
+	}
+	opening.Wait()
+
+	results := make(chan error, len(c.Nodes)+1)
+	var starting sync.WaitGroup
+	for i, n := range c.Nodes {
+		starting.Go(func() {
+			if err := waits[i](); err != nil {
+				results <- fmt.Errorf("node %d: %w", n.ID, err)
+			}
+		})
+	}
+	go func() {
+		starting.Wait()
+		results <- nil
+	}()
+	return results
+}
+
 // Close stops what runs: controllers last, as brokers need one to leave in order.
 func (c *Cluster) Close() {
 	if c.lab != nil {

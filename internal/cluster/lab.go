@@ -189,7 +189,7 @@ func (s *subject) heal() {
 	s.state = running
 }
 
-// Kill ends the nodes of a started cluster with Options.Lab at once. Close must follow.
+// Kill ends the nodes of a cluster with Options.Lab at once. It must not overlap with Launch or Start.
 func (c *Cluster) Kill() {
 	c.MuteWarnings()
 	c.lab.mu.Lock()

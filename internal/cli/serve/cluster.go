@@ -118,18 +118,17 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 		return clusterError(err)
 	}
 	hasStarted := false
-	defer func() {
-		if hasStarted && !kept {
-			c.Kill() // a clean shutdown would flush data that is about to be deleted
-		}
-		c.Close()
-	}()
+	defer func() { closeCluster(c, kept, hasStarted) }()
 	for _, n := range c.Nodes {
 		if loggers[n.ID], err = outputs.logger(n.Config()); err != nil {
 			return clusterError(err)
 		}
 	}
-	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, func(consoleURL string) error {
+	var startDeadline <-chan time.Time
+	if isFixture(cmd) {
+		startDeadline = time.After(fixtureStartTimeout)
+	}
+	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, startDeadline, func(consoleURL string) error {
 		hasStarted = true
 		if err := createTopics(ctx, s, c, topics); err != nil {
 			return err
@@ -142,15 +141,29 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	})
 }
 
+// closeCluster shuts the nodes down cleanly only if their data is kept.
+func closeCluster(c *cluster.Cluster, kept, hasStarted bool) {
+	const grace = 10 * time.Second
+	switch {
+	case !kept:
+		c.Kill()
+	case !hasStarted: // a node whose start has failed may never finish its shutdown
+		defer time.AfterFunc(grace, c.Kill).Stop()
+	}
+	c.Close()
+}
+
 // superviseCluster starts the nodes and the console, calls ready, and waits for a fault or for ctx.
 func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener string, faults <-chan error,
-	ready func(consoleURL string) error,
+	startDeadline <-chan time.Time, ready func(consoleURL string) error,
 ) error {
-	started := make(chan error, 1)
-	go func() { started <- c.Start() }()
+	started := c.Launch()
 	for {
 		select {
+		case <-startDeadline:
+			return clusterError(fmt.Errorf("the nodes are not ready after %v; check their warnings and the settings", fixtureStartTimeout))
 		case err := <-started:
+			startDeadline = nil
 			if err != nil {
 				return clusterError(err)
 			}

@@ -21,6 +21,9 @@ import (
 	"github.com/ottla-io/ottla/internal/cluster"
 )
 
+// fixtureStartTimeout ends a start that cannot succeed, because nobody watches a fixture's log.
+const fixtureStartTimeout = time.Minute
+
 func isFixture(cmd *cobra.Command) bool {
 	fixture, _ := cmd.Flags().GetBool("fixture")
 	return fixture

@@ -4,11 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cluster"
 )
 
 func runClusterCommand(ctx context.Context, out io.Writer, args ...string) error {
@@ -70,5 +73,21 @@ func TestClusterRefusesInvalidFlags(t *testing.T) {
 		if err := runClusterCommand(ctx, io.Discard, flag); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", flag, err, want)
 		}
+	}
+}
+
+func TestClusterThatCannotStartEndsAtItsDeadline(t *testing.T) {
+	c, err := cluster.New(cluster.Options{
+		Dir: t.TempDir(), Brokers: 1, Controllers: 1, Lab: true,
+		Logger:   func(*cluster.Node) *slog.Logger { return slog.New(slog.DiscardHandler) },
+		Settings: []cluster.Setting{{Key: "socket.request.max.bytes", Value: "10"}}, // no node can talk to another
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeCluster(c, false, false)
+	err = superviseCluster(t.Context(), c, "", nil, time.After(100*time.Millisecond), nil)
+	if err == nil || !strings.Contains(err.Error(), "not ready") {
+		t.Errorf("got %v", err)
 	}
 }
