@@ -66,7 +66,7 @@ func TestTheLeaderNamesASlowFollower(t *testing.T) {
 		})
 	}
 	// Behind small batches, the follower catches up whenever the connection drains.
-	for _, batchBytes := range []int{1_000_000, 10_000} {
+	for _, batchBytes := range []int{1_000_000, 50_000} {
 		named = nil
 		r := slownessPlan{
 			seed: 1, topics: 1, producers: 1, replicas: []int32{1, 2, 3}, streaming: true, onLog: onLog,

@@ -165,7 +165,7 @@ func TestAStreamedWriteTakesOneRoundTrip(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newStreamRun(t, 0, c.settings...)
 			r.create("t", []int32{1, 2, 3})
-			times := r.latencies("t", 60, 7*time.Millisecond)
+			times := r.latencies("t", 60, 9*time.Millisecond) // five in flight, which do not pause the connection
 			if n, bytes := r.streams(); n != c.streams || bytes != 0 {
 				t.Errorf("the leader has %d streams with %d bytes in flight, want %d without any", n, bytes, c.streams)
 			}
