@@ -46,6 +46,9 @@ func (p *pair) Accept() (net.Conn, error) {
 func (p *pair) acceptFrom(socket net.Listener) {
 	for {
 		conn, err := socket.Accept()
+		if err == nil && socket == p.sockets[1] {
+			conn = p.alias(conn.(*net.TCPConn))
+		}
 		select {
 		case p.results <- acceptResult{conn, err}:
 		case <-p.closed:
@@ -60,4 +63,25 @@ func (p *pair) acceptFrom(socket net.Listener) {
 func (p *pair) Close() error {
 	p.setClosed()
 	return errors.Join(p.sockets[0].Close(), p.sockets[1].Close())
+}
+
+// aliasedConn is a connection to the second socket. Its peer appears with the IP address of the first,
+// so that an ACL or a quota for that address holds whichever one a client has picked for localhost.
+type aliasedConn struct {
+	*net.TCPConn
+	peer *net.TCPAddr
+}
+
+func (c aliasedConn) RemoteAddr() net.Addr { return c.peer }
+
+func (p *pair) alias(c *net.TCPConn) net.Conn {
+	return aliasedConn{c, &net.TCPAddr{IP: p.Addr().(*net.TCPAddr).IP, Port: c.RemoteAddr().(*net.TCPAddr).Port}}
+}
+
+// Unwrap returns the socket behind an accepted connection, for system calls. Take the peer's address from c.
+func Unwrap(c net.Conn) net.Conn {
+	if aliased, ok := c.(aliasedConn); ok {
+		return aliased.TCPConn
+	}
+	return c
 }

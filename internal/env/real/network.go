@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/bind"
 )
 
 type network struct {
@@ -75,14 +76,16 @@ func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.C
 			continue
 		}
 		backoff = time.Millisecond
-		setBufferSizes(c, o)
 		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
 		k.accepted = true
+		k.remote = c.RemoteAddr().String()
+		c = bind.Unwrap(c)
+		setBufferSizes(c, o)
 		k.buffers.attach(c, o, largestSendBuffer()) // read each time, because operators tune a running machine
 		if o.TLS != nil {
 			c = tls.Server(newBatchingConn(c), o.TLS)
 		}
-		if !k.passGate(o.Gate, c) || !k.attach(c) {
+		if !k.passGate(o.Gate) || !k.attach(c) {
 			_ = c.Close()
 			continue
 		}

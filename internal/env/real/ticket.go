@@ -3,7 +3,6 @@ package real
 import (
 	"crypto/tls"
 	"encoding/binary"
-	"net"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
@@ -11,11 +10,11 @@ import (
 // passGate asks the listener's admission control (env.Gate) to admit an accepted socket, and
 // reports whether it did. An admitted connection gets a ticket, which grants the memory for its
 // requests.
-func (k *conn) passGate(gate env.Gate, c net.Conn) bool {
+func (k *conn) passGate(gate env.Gate) bool {
 	if gate == nil {
 		return true
 	}
-	ticket := gate.Admit(c.RemoteAddr().String(), k)
+	ticket := gate.Admit(k.RemoteAddr(), k)
 	if ticket == nil {
 		return false
 	}
