@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -317,6 +318,7 @@ func (m *Manager) CordonDirectories(dirs []uuid.UUID) {
 // Shutdown starts a controlled shutdown: it asks the controller to move the broker's leaderships
 // away. It calls done once, when the controller has finished or after timeout (0 for no limit).
 func (m *Manager) Shutdown(timeout time.Duration, done func()) {
+	done = sync.OnceFunc(done)
 	m.queue.Post("controlled shutdown", func() {
 		if m.state == ShuttingDown {
 			done()
@@ -343,6 +345,9 @@ func (m *Manager) Shutdown(timeout time.Duration, done func()) {
 			m.stop(nil)
 		}
 	})
+	if m.State() == ShuttingDown { // after a failed registration, the queue is closed and has dropped the post
+		done()
+	}
 }
 
 // stopIfControllerSilent abandons a controlled shutdown once no controller has responded for

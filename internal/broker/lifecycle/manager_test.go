@@ -254,7 +254,12 @@ func TestGivesUpWithoutRegistration(t *testing.T) {
 		t.Error(diff)
 	}
 	lt.s.take()
+	shutdowns := 0
+	lt.l.Shutdown(0, func() { shutdowns++ })
 	lt.expect(time.Minute, "")
+	if shutdowns != 1 {
+		t.Errorf("the shutdown has finished %d times", shutdowns)
+	}
 }
 
 // A broker starts serving when its own image shows it unfenced, not when the heartbeat response
