@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -150,6 +151,9 @@ func (c *Cluster) find(fsys env.FS) (bool, error) {
 
 // create chooses ports, writes the configurations and formats the folders.
 func (c *Cluster) create(e env.Env) error {
+	if strings.Contains(c.o.Dir, ",") && !c.o.sets("log.dirs") {
+		return fmt.Errorf("the directory %s has a comma, at which log.dirs would split it: choose another one", c.o.Dir)
+	}
 	if err := c.choosePorts(); err != nil {
 		return err
 	}
@@ -205,9 +209,26 @@ func (c *Cluster) load(fsys env.FS, isEarlierRun bool) (err error) {
 		if n.cfg, err = config.Load(path, text, overrides...); err != nil {
 			return err
 		}
+		if err := n.checkNotCopied(fsys); err != nil {
+			return err
+		}
 		n.readAddresses()
 	}
 	return nil
+}
+
+// checkNotCopied refuses a node whose directory was copied or moved with its data. Its configuration has
+// absolute paths, so a copy would change the data of its original.
+func (n *Node) checkNotCopied(fsys env.FS) error {
+	logDir := filepath.Clean(n.cfg.LogDirs[0])
+	origin, isGenerated := strings.CutSuffix(logDir, filepath.Join("/", filepath.Base(n.Dir), "data"))
+	own, _ := fsys.Stat(filepath.Join(n.Dir, "data")) // the start reports what it cannot open
+	configured, _ := fsys.Stat(logDir)
+	if !isGenerated || origin == n.c.o.Dir || own == nil || os.SameFile(own, configured) {
+		return nil
+	}
+	return fmt.Errorf("%s was copied or moved from %s, and would use the data there: replace that path in each .properties file, such as %s",
+		n.c.o.Dir, origin, filepath.Join(n.Dir, propertiesFile))
 }
 
 // Start starts all nodes, and returns when they serve. After an error Close is to be called.
