@@ -9,9 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
+// privateMessages lacks InspectResponse, whose decoder is the generated one of EnvelopeResponse.
 func privateMessages() []Message {
 	return []Message{
-		new(InspectRequest), new(InspectResponse), new(MirrorRequest), new(MirrorResponse),
+		new(InspectRequest), new(MirrorRequest), new(MirrorResponse),
 		new(ReportRequest), new(ReportResponse), new(UsageRequest), new(UsageResponse),
 	}
 }
