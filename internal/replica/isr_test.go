@@ -80,7 +80,7 @@ func TestAFollowerThatCatchesUpJoins(t *testing.T) {
 		t.Fatal("a follower below the high watermark was to join")
 	}
 	w.fetchAs(3, 1, 5)
-	want := ISRChange{Partition: p.Name(), TopicID: p.ID, ISR: []BrokerEpoch{{1, 101}, {2, 1}, {3, 1}}}
+	want := ISRChange{Partition: p.Name(), TopicID: p.ID, ISR: []BrokerEpoch{{ID: 1, Epoch: 101}, {ID: 2, Epoch: 1}, {ID: 3, Epoch: 1}}}
 	if asks.last(1); !reflect.DeepEqual(asks.requests[0], want) {
 		t.Errorf("asked for %+v, expected %+v", asks.requests[0], want)
 	}

@@ -140,7 +140,6 @@ func (p *Partition) finishCut(log Log, leaderEpoch int32, cutErr error) {
 	m.logs.ReportSummaries()
 }
 
-
 // CheckSpaceToSetAside returns an error if a copy of the records from an offset on would fill the disk.
 func (p *Partition) CheckSpaceToSetAside(log Log, from int64) error {
 	if from = max(from, log.StartOffset()); from >= log.EndOffset() {
