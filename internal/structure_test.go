@@ -158,6 +158,7 @@ server, format < node;
 # who makes processes
 node, env/sim < sim;
 node < inspect < monitor;
+storage < search < inspect;
 backup < monitor;
 inspect, explain < console;
 env/real, protocol < env/process;

@@ -29,6 +29,7 @@ const ListenerKey = "ottla.console.listener"
 const (
 	maxConnections = 256
 	maxRenders     = 2
+	maxSearches    = 4
 	maxUnsentBytes = 16 << 20 // of pages that viewers have not read yet
 	queueTimeout   = 5 * time.Second
 	writeTimeout   = 20 * time.Second
@@ -54,19 +55,20 @@ type Console struct {
 	server  http.Server
 	ended   chan struct{}
 
-	renders chan struct{}
-	unsent  atomic.Int64
-	logins  *logins
-	watcher watcher
-	journal journal
-	census  censusCache
-	rates   rates
+	renders  chan struct{}
+	searches chan struct{} // in place of renders, because a search waits for the leaders for seconds
+	unsent   atomic.Int64
+	logins   *logins
+	watcher  watcher
+	journal  journal
+	census   censusCache
+	rates    rates
 }
 
 // Open listens and serves until Close.
 func Open(o Options) (*Console, error) {
 	n := o.Node().Node()
-	c := &Console{o: o, ended: make(chan struct{}), renders: make(chan struct{}, maxRenders)}
+	c := &Console{o: o, ended: make(chan struct{}), renders: make(chan struct{}, maxRenders), searches: make(chan struct{}, maxSearches)}
 	c.journal.reading = make(chan struct{}, 1)
 	l, err := c.listen(n.Config())
 	if err != nil {

@@ -24,6 +24,10 @@ type listing[T any] struct {
 // list merges the pages of all brokers. topic is the coordinator's.
 func list[T any](r *request, q inspect.Query[inspect.Filter, inspect.Listing[T]], topic string, id func(T) string) listing[T] {
 	f := inspect.Filter{Viewer: r.viewer, Search: r.query.Get("q"), From: r.query.Get("from"), Open: r.query.Has("open")}
+	return listFiltered(r, q, f, topic, id)
+}
+
+func listFiltered[T any](r *request, q inspect.Query[inspect.Filter, inspect.Listing[T]], f inspect.Filter, topic string, id func(T) string) listing[T] {
 	replies := q.AskAll(r.ctx, r.node, r.unfencedBrokers(), f)
 	l := listing[T]{Search: f.Search, Gaps: gaps(replies)}
 	unavailable := valueOr(r.census().topics[topic]).Offline

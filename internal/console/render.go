@@ -33,6 +33,7 @@ type response struct {
 	status                int
 	contentType, location string
 	body                  []byte
+	download              *download // in place of the other fields
 }
 
 // provenance says whose view a page shows, and how old it is.
@@ -61,6 +62,9 @@ type menuItem struct {
 }
 
 func (r *request) frame(p page) response {
+	if p.download != nil {
+		return response{download: p.download}
+	}
 	if p.redirect != "" {
 		return response{status: http.StatusSeeOther, contentType: "text/plain", location: p.redirect}
 	}

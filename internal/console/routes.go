@@ -44,6 +44,10 @@ func (c *Console) routes() http.Handler {
 		"GET /lab":                            ofCluster((*request).lab),
 		"POST /lab":                           (*request).labAction,
 		"GET /":                               func(*request) page { return notFound("There is no such page.") },
+
+		recordListRoute: ofTopic(acl.Read, (*request).recordList),
+		"GET /topics/{topic}/{index}/records/{offset}":         ofRecord((*request).record),
+		"GET /topics/{topic}/{index}/records/{offset}/{field}": ofRecord((*request).recordField),
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.serve(w, r, build) })
 	}
@@ -109,6 +113,7 @@ type page struct {
 	data     any // of the template, and of the JSON form
 	status   int
 	redirect string
+	download *download
 }
 
 type link struct{ Text, URL string }
@@ -138,18 +143,26 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 		c.askToLogIn(w, loginForm{Next: hr.URL.RequestURI()})
 	case r.isLabCall():
 		c.send(w, r.labCall())
-	case !acquire(r.ctx, c.renders):
+	case !acquire(r.ctx, r.slots()):
 		refuseBusy(w)
 	default:
 		c.send(w, r.render(build))
 	}
 }
 
+func (r *request) slots() chan struct{} {
+	if r.isSearch() {
+		return r.c.searches
+	}
+	return r.c.renders
+}
+
 // render holds a slot. The slot then rests as long as it worked, so viewers get one CPU at most.
 func (r *request) render(build builder) (out response) {
 	const maxRest = 200 * time.Millisecond // longer renders have waited for a node
+	slots := r.slots()
 	defer func(began time.Time) {
-		time.AfterFunc(min(time.Since(began), maxRest), func() { <-r.c.renders })
+		time.AfterFunc(min(time.Since(began), maxRest), func() { <-slots })
 		if reason := recover(); reason != nil {
 			r.c.log().Error("Console page failed", "path", r.http.URL.Path, "reason", reason, "stack", string(debug.Stack()))
 			out = internalError("see the node's log")
@@ -170,9 +183,16 @@ func (r *request) identify() {
 
 func (c *Console) send(w http.ResponseWriter, out response) {
 	size := int64(cap(out.body))
+	if out.download != nil {
+		size = int64(cap(out.download.piece.Bytes))
+	}
 	defer c.unsent.Add(-size)
 	if c.unsent.Add(size) > maxUnsentBytes {
 		refuseBusy(w)
+		return
+	}
+	if out.download != nil {
+		out.download.send(w)
 		return
 	}
 	if out.location != "" {
@@ -241,6 +261,15 @@ func ofPartition(operation int8, build func(*request, *image.Topic, int32) page)
 func (r *request) with(key, value string) string {
 	q := r.http.URL.Query()
 	if q.Set(key, value); value == "" {
+		q.Del(key)
+	}
+	return (&url.URL{Path: r.http.URL.Path, RawQuery: q.Encode()}).String()
+}
+
+// without returns this page's URL without some parameters.
+func (r *request) without(keys ...string) string {
+	q := r.http.URL.Query()
+	for _, key := range keys {
 		q.Del(key)
 	}
 	return (&url.URL{Path: r.http.URL.Path, RawQuery: q.Encode()}).String()

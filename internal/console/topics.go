@@ -181,6 +181,6 @@ func (r *request) records(t *image.Topic, index int32) page {
 	return page{
 		Title: "Records", Still: true, template: "records", data: p,
 		Parents: []link{{"Topics", "/topics"}, {t.Name, "/topics/" + t.Name}, {fmt.Sprint("Partition ", index), fmt.Sprintf("/topics/%s/%d", t.Name, index)}},
-		Command: r.command("console-consumer", "--topic", t.Name, "--partition", fmt.Sprint(index), "--offset", fmt.Sprint(from)),
+		Command: r.consumeCommand(t.Name, index, from),
 	}
 }

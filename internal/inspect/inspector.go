@@ -42,6 +42,7 @@ func Attach(n *node.Node) *Inspector {
 	for name := range handlers {
 		i.slots[name] = make(chan struct{}, maxRunning)
 	}
+	i.slots[searchStep.name] = make(chan struct{}, 1) // all searches together get one CPU
 	n.Server().OnInspect(i.serve)
 	return i
 }
@@ -54,6 +55,13 @@ func (i *Inspector) Node() *node.Node { return i.n }
 type Query[A, R any] struct {
 	name string
 	run  func(*Inspector, context.Context, A) (R, error)
+	lane string // see peerKey
+}
+
+// onOwnConnection keeps a slow query from delaying the responses to others.
+func (q Query[A, R]) onOwnConnection() Query[A, R] {
+	q.lane = q.name
+	return q
 }
 
 type request struct {
@@ -66,11 +74,14 @@ type response struct {
 	Result json.RawMessage
 }
 
+// unknownQuery is the Error with which every release responds to a query that it lacks.
+const unknownQuery = "unknown query"
+
 // handlers has the queries by name.
 var handlers = map[string]func(context.Context, *Inspector, []byte) ([]byte, error){}
 
 func define[A, R any](name string, run func(*Inspector, context.Context, A) (R, error)) Query[A, R] {
-	q := Query[A, R]{name, run}
+	q := Query[A, R]{name: name, run: run}
 	handlers[name] = func(ctx context.Context, i *Inspector, encoded []byte) ([]byte, error) {
 		var arg A
 		if err := json.Unmarshal(encoded, &arg); err != nil {
@@ -105,7 +116,7 @@ func (q Query[A, R]) Ask(ctx context.Context, i *Inspector, node int32, arg A) (
 		return result, err
 	}
 	encoded, _ = json.Marshal(request{q.name, encoded}) // its parts are valid JSON
-	resp, err := i.send(ctx, node, &protocol.InspectRequest{Query: encoded}, 0)
+	resp, err := i.sendOn(ctx, node, q.lane, &protocol.InspectRequest{Query: encoded}, 0)
 	if err != nil {
 		return result, err
 	}
@@ -122,6 +133,9 @@ func unwrap(resp *protocol.InspectResponse) ([]byte, error) {
 	var r response
 	if err := json.Unmarshal(resp.ResponseData, &r); err != nil {
 		return nil, err
+	}
+	if r.Error == unknownQuery {
+		return nil, ErrUnsupported
 	}
 	if r.Error != "" {
 		return nil, errors.New(r.Error)
@@ -181,8 +195,8 @@ func (q Query[A, R]) local(ctx context.Context, i *Inspector, arg A) (none R, _ 
 	return r.Value, r.Err
 }
 
-// maxQueryBytes leaves room for a page of names, each of them escaped.
-const maxQueryBytes = 512 << 10
+// maxQueryBytes leaves room for a scan of 5,000 partitions.
+const maxQueryBytes = 2 << 20
 
 // serve implements server.Inspector.
 func (i *Inspector) serve(query []byte, respond func([]byte)) {
@@ -196,7 +210,7 @@ func (i *Inspector) serve(query []byte, respond func([]byte)) {
 	}
 	var req request
 	if len(query) > maxQueryBytes || json.Unmarshal(query, &req) != nil || handlers[req.Query] == nil {
-		finish(nil, errors.New("unknown query"))
+		finish(nil, errors.New(unknownQuery))
 		return
 	}
 	go func() { finish(handlers[req.Query](context.Background(), i, req.Arg)) }()

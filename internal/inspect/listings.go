@@ -17,6 +17,7 @@ type Filter struct {
 	Search string // a part of the id
 	From   string // the smallest id
 	Open   bool   // only open transactions
+	Record Place  // whose Readers are listed
 }
 
 // Listing is one page in the order of the ids, and the first entry of the next page.

@@ -23,7 +23,7 @@ const (
 	unsupportedTTL = 5 * time.Minute
 )
 
-// ErrUnsupported means that a node runs, but closes the connection on a query.
+// ErrUnsupported means that a node runs, but does not know a query or closes the connection on it.
 var ErrUnsupported = errors.New("runs Apache Kafka or an older Ottla")
 
 // SilentError means that requests to a node have failed since some time.
@@ -38,6 +38,7 @@ type peerKey struct {
 	node     int32
 	api      int16
 	listener string
+	lane     string // empty for the connection that most queries share
 }
 
 type peer struct {
@@ -77,7 +78,7 @@ func (i *Inspector) route(node int32, api int16) (listener, addr string, err err
 	return e.Name, config.HostPort{Host: e.Host, Port: int(e.Port)}.String(), nil
 }
 
-func (i *Inspector) peer(node int32, api int16) (*peer, error) {
+func (i *Inspector) peer(node int32, api int16, lane string) (*peer, error) {
 	listener, _, err := i.route(node, api)
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (i *Inspector) peer(node int32, api int16) (*peer, error) {
 	if i.closed {
 		return nil, rpc.ErrClosed
 	}
-	key := peerKey{node, api, listener}
+	key := peerKey{node, api, listener, lane}
 	if i.peers[key] == nil {
 		address := func() string {
 			if now, addr, _ := i.route(node, api); now == listener {
@@ -112,7 +113,11 @@ func (i *Inspector) Close() {
 }
 
 func (i *Inspector) send(ctx context.Context, node int32, req protocol.Request, version int16) (protocol.Response, error) {
-	p, err := i.peer(node, req.APIKey())
+	return i.sendOn(ctx, node, "", req, version)
+}
+
+func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req protocol.Request, version int16) (protocol.Response, error) {
+	p, err := i.peer(node, req.APIKey(), lane)
 	if err == nil {
 		err = p.admit()
 	}

@@ -134,6 +134,7 @@ func TestACLsOverTLS(t *testing.T) {
 	for _, path := range []string{
 		"/overview.json", "/quorum", "/problems", "/metadata-log", "/brokers", "/brokers/1", "/balance", "/mirrors", "/lab", "/group?id=payroll",
 		"/topics/payroll", "/topics/payroll/0.json", "/topics/none", "/topics/orders/0/records",
+		"/topics/orders/records", "/topics/orders/records.json?q=a", "/topics/orders/0/records/0", "/topics/orders/0/records/0/value",
 	} {
 		dev.expect(http.StatusForbidden, path, nil)
 	}
@@ -152,6 +153,14 @@ func TestACLsOverTLS(t *testing.T) {
 	admin.await("/group.json?id=audit", `"Type":"consumer"`, "clerk", "payroll: 0")
 	dev.await("/group?id=audit", "The members are hidden")
 	dev.lacks("/group.json?id=audit", "clerk", "payroll")
+
+	// Read on a topic does not show the hidden groups that read it.
+	read := kadm.NewACLs().Allow("User:dev").Topics("orders").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
+	_, err = kadm.NewClient(shop.Client(t, c.BootstrapServers(), options[:2]...)).CreateACLs(t.Context(), read)
+	shop.Check(t, err)
+	admin.await("/topics/orders/0/records/0", "billing", "payroll")
+	dev.await("/topics/orders/0/records/0.json", "billing", `"Total":1`)
+	dev.lacks("/topics/orders/0/records/0", "payroll")
 
 	ops.expect(http.StatusForbidden, "/lab", action("kill", 2))
 	ops.expect(http.StatusForbidden, "/lab.json", action("kill", 2))

@@ -92,6 +92,9 @@ func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
 	sharing := shop.Client(t, c.BootstrapServers(), kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"), kgo.ClientID("worker-1"))
 	go sharing.PollFetches(t.Context())
 	v.await("/group?id=workers", "worker-1", "ottla share-groups")
+	shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	v.await("/topics/orders/0/records/0.json?from=workers", `{"Group":"workers","Offset":`)
+	v.lacks("/topics/orders/0/records/0.json?from=workers", `"Error"`)
 
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "modern", "member-1", 60_000
@@ -136,6 +139,9 @@ func TestRecordsOfATieredLog(t *testing.T) {
 		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "events", Value: []byte(strings.Repeat(letter, 600_000))}).FirstErr())
 	}
 	v.await("/topics/events/0/records?offset=1", "before offset 2 are in remote storage", "cccccccc", "--offset 1")
+	v.await("/topics/events/records?q=aaa", "No match", "partition 0 are in remote storage", "--offset 0")
+	v.await("/topics/events/records?offset=1", "Offset 1 is in remote storage", "--offset 1")
+	v.refuses(http.StatusNotFound, "/topics/events/0/records/1", "--offset 1 --max-messages 1")
 }
 
 func TestHugeAndAbortedRecords(t *testing.T) {
@@ -161,6 +167,20 @@ func TestHugeAndAbortedRecords(t *testing.T) {
 	if want := []string{"", "COMMIT", "aborted", "ABORT", "", "COMMIT"}; !slices.Equal(notes, want) {
 		t.Errorf("the notes are %q, want %q", notes, want)
 	}
+
+	shop.Check(t, client.BeginTransaction())
+	shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "blobs", Value: []byte("v")}).FirstErr())
+	var states []string
+	for _, r := range data[recordList](v, "/topics/blobs/records.json?q=v", "offset 0 cannot be opened", "offset 1 cannot be opened").Records {
+		states = append(states, r.Transaction)
+	}
+	if want := []string{"open", "committed", "aborted", "committed", "", ""}; !slices.Equal(states, want) {
+		t.Errorf("the transactions are %q, want %q", states, want)
+	}
+	for offset, text := range map[string]string{"2": ">committed<", "4": ">aborted<", "5": "Control record", "8": ">open<"} {
+		v.await("/topics/blobs/0/records/"+offset, text)
+	}
+	v.refuses(http.StatusNotFound, "/topics/blobs/0/records/0/value", "cannot be opened")
 }
 
 // The console looks through node 1 at first, and must move on when the lab kills it.

@@ -39,6 +39,17 @@ func TestProcessWithABusyConsolePort(t *testing.T) {
 	}
 }
 
+func TestProcessesWithAKafkaLeader(t *testing.T) {
+	controllers, brokers := servertest.Nodes(t, 1, 1, "ottla.console.listener=127.0.0.1:0")
+	controllers[0].Format(t)
+	brokers[0].Format(t)
+	v := visit(t, controllers[0].Launch(t))
+	brokers[0].LaunchKafka(t).WaitFor(t, servertest.Started)
+	shop.CreateTopic(t, shop.Client(t, brokers[0].Bootstrap), "orders", 2)
+	v.await("/topics/orders/records?q=a", "Could not read partitions 0,1 (broker 1: runs Apache Kafka", "console-consumer")
+	v.refuses(http.StatusServiceUnavailable, "/topics/orders/0/records/0", "runs Apache Kafka")
+}
+
 // During a migration, a Kafka node must not look dead, and a dead one must.
 func TestProcessesBesideKafka(t *testing.T) {
 	controllers, brokers := servertest.Nodes(t, 2, 1, "ottla.console.listener=127.0.0.1:0")

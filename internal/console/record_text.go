@@ -1,0 +1,127 @@
+package console
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/ottla-io/ottla/internal/search"
+)
+
+const (
+	maxHexBytes    = 64 << 10
+	maxIndentBytes = 2 << 20 // of white space
+)
+
+// view is how a record's bytes are shown.
+type view string
+
+const (
+	viewAuto view = ""
+	viewJSON view = "json"
+	viewText view = "text"
+	viewHex  view = "hex"
+)
+
+// line is a key or a value in a list.
+type line struct {
+	Text                 string
+	Size                 int
+	Null                 bool
+	Before, Match, After string `json:"-"` // the parts of Text
+}
+
+func newLine(e search.Excerpt, searched string) line {
+	before, after, found := bytes.Cut(e.Bytes, []byte(searched))
+	l := line{Size: e.Size, Null: e.Null, Before: visible(before), After: visible(after)}
+	if found {
+		l.Match = visible([]byte(searched))
+	}
+	if e.From > 0 {
+		l.Before = "…" + l.Before
+	}
+	if e.From+len(e.Bytes) < e.Size {
+		l.After += "…"
+	}
+	l.Text = l.Before + l.Match + l.After
+	return l
+}
+
+// content is a key or a value on a record's page. Text stands for the first Shown of Size bytes.
+type content struct {
+	Text        string
+	View        view
+	Shown, Size int64
+	Null        bool
+	Download    string `json:",omitempty"`
+}
+
+func newContent(e search.Excerpt, chosen view, url string) content {
+	if e.Null {
+		return content{Null: true}
+	}
+	c := content{View: viewText, Shown: int64(len(e.Bytes)), Size: int64(e.Size), Download: url}
+	isBinary := !utf8.Valid(e.Bytes) || bytes.ContainsFunc(e.Bytes, isControl)
+	if chosen == viewHex || chosen == viewAuto && isBinary {
+		c.View = viewHex
+		c.Shown = min(c.Shown, maxHexBytes)
+		c.Text = hex.Dump(e.Bytes[:c.Shown])
+		return c
+	}
+	text := e.Bytes
+	if chosen != viewText && c.Shown == c.Size && indentBytes(text) <= maxIndentBytes {
+		var indented bytes.Buffer
+		if err := json.Indent(&indented, text, "", "  "); err == nil { // it changes only white space
+			c.View = viewJSON
+			text = indented.Bytes()
+		}
+	}
+	c.Text = visible(text)
+	return c
+}
+
+// indentBytes bounds the line breaks and indentation of JSON, which grow with the square of its depth.
+func indentBytes(text []byte) (total int64) {
+	depth, inString := int64(0), false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{' || c == '[':
+			depth++
+			total += 4 * depth // with the line that closes it
+		case c == '}' || c == ']':
+			depth = max(depth-1, 0)
+		case c == ',':
+			total += 1 + 2*depth
+		}
+	}
+	return total
+}
+
+func isControl(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' }
+
+// visible spells out invalid UTF-8, control characters, and those that reorder text.
+func visible(b []byte) string {
+	var out strings.Builder
+	for len(b) > 0 {
+		r, n := utf8.DecodeRune(b)
+		switch {
+		case n == 1 && (r == utf8.RuneError || isControl(r)):
+			fmt.Fprintf(&out, `\x%02x`, b[0])
+		case n > 1 && (isControl(r) || unicode.Is(unicode.Bidi_Control, r)):
+			fmt.Fprintf(&out, `\u%04x`, r)
+		default:
+			out.Write(b[:n])
+		}
+		b = b[n:]
+	}
+	return out.String()
+}
