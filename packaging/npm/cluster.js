@@ -39,6 +39,15 @@ function findBinary() {
 }
 
 /**
+ * Object.entries would take a Map or a number for an empty object.
+ * @param {unknown} value
+ * @returns {boolean}
+ */
+function isRecord(value) {
+  return Object.prototype.toString.call(value) === "[object Object]";
+}
+
+/**
  * @param {Omit<ClusterOptions, "onWarning">} options
  * @returns {string[]}
  */
@@ -47,8 +56,14 @@ function flags({ brokers = 1, controllers, topics = {}, settings = {}, args = []
   if (unknown !== undefined) {
     throw new TypeError(`startCluster has no option ${unknown}`);
   }
-  if (typeof topics !== "object" || Array.isArray(topics)) {
-    throw new TypeError("topics must map names to partition counts, as in { orders: 3 }");
+  if (!isRecord(topics)) {
+    throw new TypeError("topics must be an object of names and partition counts, as in { orders: 3 }");
+  }
+  if (!isRecord(settings)) {
+    throw new TypeError('settings must be an object, as in { "num.partitions": 3 }');
+  }
+  if (!Array.isArray(args)) {
+    throw new TypeError('args must be an array of flags, as in ["--secure"]');
   }
   return [
     `--brokers=${brokers}`,
@@ -98,8 +113,12 @@ function printWarning(line) {
 }
 
 /** @type {typeof import("./index").startCluster} */
-async function startCluster({ onWarning = printWarning, ...options } = {}) {
-  const child = spawn(findBinary(), ["cluster", "--fixture", ...flags(options)], { stdio: ["ignore", "pipe", "pipe"] });
+async function startCluster(options = {}) {
+  if (!isRecord(options)) {
+    throw new TypeError("the options must be an object, as in { brokers: 3 }");
+  }
+  const { onWarning = printWarning, ...others } = options;
+  const child = spawn(findBinary(), ["cluster", "--fixture", ...flags(others)], { stdio: ["ignore", "pipe", "pipe"] });
   const exited = new Promise((resolve) => child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`)));
   let warnings = "";
   createInterface(child.stderr).on("line", (line) => {

@@ -9,6 +9,10 @@ test("a failed start has the server's message", async () => {
   await assert.rejects(startCluster({ settings: { "num.partitons": 3 } }), /is it num\.partitions\?/);
   await assert.rejects(startCluster({ broker: 3 }), /no option broker/);
   await assert.rejects(startCluster({ topics: ["orders"] }), /partition counts/);
+  await assert.rejects(startCluster({ topics: new Map([["orders", 1]]) }), /partition counts/);
+  await assert.rejects(startCluster({ settings: new Map([["num.partitions", 3]]) }), /settings must/);
+  await assert.rejects(startCluster({ args: "--secure" }), /args must/);
+  await assert.rejects(startCluster(3), /options must/);
 });
 
 test("parallel clusters share nothing, and delete their data", async () => {

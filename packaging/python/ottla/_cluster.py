@@ -83,6 +83,12 @@ class Cluster:
         topics maps names to partition counts, settings are keys of server.properties, and args are
         further flags of `ottla cluster`. A failed start raises OttlaError with the server's message.
         """
+        if topics is not None and not isinstance(topics, Mapping):
+            raise TypeError('topics must map names to partition counts, as in {"orders": 3}')
+        if settings is not None and not isinstance(settings, Mapping):
+            raise TypeError('settings must map keys to values, as in {"num.partitions": 3}')
+        if isinstance(args, str):
+            raise TypeError('args must be a list of flags, as in ["--secure"]')
         command = [str(BINARY), "cluster", "--fixture", f"--brokers={brokers}"]
         if controllers is not None:
             command.append(f"--controllers={controllers}")

@@ -8,6 +8,9 @@ from ottla import Cluster, FaultResult, OttlaError
 def test_a_failed_start_has_the_servers_message() -> None:
     with pytest.raises(OttlaError, match=r"is it num\.partitions\?"):
         Cluster(settings={"num.partitons": 3})
+    for name, value in {"topics": ["orders"], "settings": ["num.partitions=3"], "args": "--secure"}.items():
+        with pytest.raises(TypeError, match=f"{name} must"):
+            Cluster(**{name: value})
 
 
 def test_close_deletes_the_data() -> None:
