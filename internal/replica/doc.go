@@ -32,7 +32,8 @@
 // The five steps hold without them, and call them only at the points in extensions.go, such as onAppend
 // and admitJoin. A first reading can skip those calls. Each addition has a page in docs/design.
 //
-//   - Streaming sends records before the follower asks: stream*.go and package flow.
+//   - Streaming sends records before the follower asks: stream*.go and package flow. It runs the two
+//     halves of a fetch apart, so fetch.go also has branches for pushOnly and confirmOnly. Skip those too.
 //   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
 //   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,

@@ -9,7 +9,8 @@ import (
 
 // This file has every point at which the five steps of the protocol call one of Ottla's extensions. Each
 // comment says what the point may do to the protocol, and none can commit a record or add a follower to the
-// ISR. TestTheProtocolCallsExtensionsOnlyAtTheirPoints keeps the list complete.
+// ISR. TestTheProtocolCallsExtensionsOnlyAtTheirPoints keeps the list complete, apart from a
+// stream's own branches in fetch.go.
 
 // extensions is their state for one replica.
 type extensions struct {
@@ -107,13 +108,20 @@ func (p *Partition) checkUnreplicated(acks int16, leaderEpoch int32, end int64) 
 
 // Step 3: fetch.
 
-// readForReplica is readLog for another broker. It may add a notice that tells a follower to start over, and
-// may propose to remove that follower from the ISR. The caller holds mu for reading.
-func (p *Partition) readForReplica(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	if f.ReplicaID == AnyReplicaReader {
-		return p.readForRepair(f, part, maxBytes, minOne, r)
-	}
-	return p.readWithVerdict(log, f, part, maxBytes, minOne, r)
+// beforeFollowerRead only observes. Its result goes to afterFollowerRead. The caller holds mu for reading.
+func (p *Partition) beforeFollowerRead(log Log, f *Fetch, part *FetchPart) (needsNotice bool) {
+	return p.prepareVerdict(log, f, part)
+}
+
+// afterFollowerRead may add a notice that tells the follower to start over, and may propose to remove it from
+// the ISR. The caller holds mu for reading.
+func (p *Partition) afterFollowerRead(log Log, f *Fetch, part *FetchPart, r *FetchResult, needsNotice bool) {
+	p.addVerdict(log, f, part, r, needsNotice)
+}
+
+// serveRepair serves a broker that repairs its own replica, which is no follower. The caller holds mu for reading.
+func (p *Partition) serveRepair(f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
+	return p.readForRepair(f, part, maxBytes, minOne, r)
 }
 
 // beforeFetch only observes. The caller holds no lock.

@@ -49,9 +49,11 @@ func (p *Partition) serveFollower(log Log, f *Fetch, part *FetchPart, maxBytes i
 	// A follower counts as caught up if it fetches at the leader's log end offset. Take that offset
 	// before the read, so that records appended during the read do not count against the follower.
 	r.logEnd, r.outsideISR = log.EndOffset(), !slices.Contains(p.state.ISR, f.ReplicaID)
-	if err := p.readForReplica(log, f, part, maxBytes, minOne, r); err != nil {
+	needsNotice := p.beforeFollowerRead(log, f, part)
+	if err := p.readLog(log, f, part, maxBytes, minOne, r); err != nil {
 		return err
 	}
+	p.afterFollowerRead(log, f, part, r, needsNotice)
 	if !firstRead || r.DivergingEpoch >= 0 {
 		return nil
 	}
@@ -76,7 +78,7 @@ func (p *Partition) serveConsumer(log Log, f *Fetch, part *FetchPart, maxBytes i
 		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
 	}
 	if f.ReplicaID == AnyReplicaReader {
-		return p.readForReplica(log, f, part, maxBytes, minOne, r)
+		return p.serveRepair(f, part, maxBytes, minOne, r)
 	}
 	return p.readLog(log, f, part, maxBytes, minOne, r)
 }

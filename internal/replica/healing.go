@@ -28,16 +28,18 @@ type recopies struct {
 	compareMu sync.Mutex
 }
 
-// readWithVerdict is readLog for a follower whose log may have missed a deletion (compaction_leader.go) or
-// be damaged (damage.go). It tells such a follower whether to start over. The caller holds mu for reading.
-func (p *Partition) readWithVerdict(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	needsNotice := p.needsCompactionNotice(log, f, part)
+// prepareVerdict and addVerdict surround the leader's read for a follower. The caller holds mu for reading.
+func (p *Partition) prepareVerdict(log Log, f *Fetch, part *FetchPart) (needsNotice bool) {
+	needsNotice = p.needsCompactionNotice(log, f, part)
 	if needsNotice {
 		p.noteFetchOfCompactedRange(log, f, part)
 	}
-	if err := p.readLog(log, f, part, maxBytes, minOne, r); err != nil {
-		return err
-	}
+	return needsNotice
+}
+
+// addVerdict tells a follower whose log may have missed a deletion (compaction_leader.go) or be damaged
+// (damage.go) whether to start over.
+func (p *Partition) addVerdict(log Log, f *Fetch, part *FetchPart, r *FetchResult, needsNotice bool) {
 	if needsNotice && r.Records.Len > 0 {
 		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
 	}
@@ -47,10 +49,9 @@ func (p *Partition) readWithVerdict(log Log, f *Fetch, part *FetchPart, maxBytes
 	if part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
 		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
 	}
-	return nil
 }
 
-// needsToStartOver is the follower's side of readWithVerdict. It returns why the follower must start over
+// needsToStartOver is the follower's side of addVerdict. It returns why the follower must start over
 // instead of appending the response to its fetch at offset, or nil. The caller holds mu for reading.
 func (p *Partition) needsToStartOver(log Log, offset int64, d *protocol.FetchResponsePartitionData) (*StartOverRequest, error) {
 	if request := p.grantedStartOver(p.state.LeaderEpoch, d); request != nil {
