@@ -44,7 +44,7 @@ func (f Fault) Rule() (*Rule, error) {
 	case f.Error != "" && f.LoseResponse:
 		return nil, errors.New("a lost response cannot carry an error; set either Error or LoseResponse")
 	case f.Error == "" && f.Delay == 0 && !f.LoseResponse:
-		return nil, errors.New("the fault has no effect; set Error, Delay or LoseResponse")
+		return nil, errors.New("the fault has no effect; give it an error, a delay or a lost response")
 	}
 	return &Rule{
 		APIKey: key, Topic: f.Topic, Count: f.Count,
