@@ -30,11 +30,16 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install -y --no-install-recommends curl default-jdk-headless iproute2 maven openssl rpm umoci
+          apt-get install -y --no-install-recommends curl default-jdk-headless iproute2 maven openssl python3-venv rpm umoci
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
       - name: Build the packages
         run: go -C packaging run .
       - name: Test those of this platform
-        run: go -C packaging test -count=1 . -dist "$GITHUB_WORKSPACE/dist"
+        run: |
+          go -C packaging test -count=1 . -dist "$GITHUB_WORKSPACE/dist"
+          packaging/wrappers.sh test -dist "$GITHUB_WORKSPACE/dist"
       - name: Take the notes from the changelog
         run: |
           version=$(cat internal/cli/command/VERSION)

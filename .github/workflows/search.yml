@@ -24,6 +24,7 @@ jobs:
         with:
           go-version-file: go.mod
       - run: .ci/search "$MINUTES"
+        timeout-minutes: 340 # before the job's limit, so that the findings are kept
         env:
           MINUTES: ${{ inputs.minutes || 300 }}
       - name: Make a patch of the failing seeds and fuzz inputs
