@@ -38,7 +38,9 @@ func BenchmarkWrapperStart(b *testing.B) {
 				check(b, err)
 				return millis
 			})
-			b.ReportMetric(kafkaMillis/median, "times-faster")
+			if kafkaMillis > 0 { // without root, Kafka was skipped
+				b.ReportMetric(kafkaMillis/median, "times-faster")
+			}
 		})
 	}
 }

@@ -59,8 +59,8 @@ function flags({ brokers = 1, controllers, topics = {}, settings = {}, args = []
   if (!isRecord(topics)) {
     throw new TypeError("topics must be an object of names and partition counts, as in { orders: 3 }");
   }
-  if (!isRecord(settings)) {
-    throw new TypeError('settings must be an object, as in { "num.partitions": 3 }');
+  if (!isRecord(settings) || Object.values(settings).some((value) => value === undefined || value === null)) {
+    throw new TypeError('settings must be an object with a value for each key, as in { "num.partitions": 3 }');
   }
   if (!Array.isArray(args)) {
     throw new TypeError('args must be an array of flags, as in ["--secure"]');
@@ -118,6 +118,9 @@ async function startCluster(options = {}) {
     throw new TypeError("the options must be an object, as in { brokers: 3 }");
   }
   const { onWarning = printWarning, ...others } = options;
+  if (typeof onWarning !== "function") {
+    throw new TypeError("onWarning must be a function");
+  }
   const child = spawn(findBinary(), ["cluster", "--fixture", ...flags(others)], { stdio: ["ignore", "pipe", "pipe"] });
   const exited = new Promise((resolve) => child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`)));
   let warnings = "";

@@ -12,6 +12,8 @@ test("a failed start has the server's message", async () => {
   await assert.rejects(startCluster({ topics: new Map([["orders", 1]]) }), /partition counts/);
   await assert.rejects(startCluster({ settings: new Map([["num.partitions", 3]]) }), /settings must/);
   await assert.rejects(startCluster({ args: "--secure" }), /args must/);
+  await assert.rejects(startCluster({ settings: { "broker.rack": undefined } }), /settings must/);
+  await assert.rejects(startCluster({ onWarning: null }), /onWarning must/);
   await assert.rejects(startCluster(3), /options must/);
 });
 

@@ -85,7 +85,7 @@ class Cluster:
         """
         if topics is not None and not isinstance(topics, Mapping):
             raise TypeError('topics must map names to partition counts, as in {"orders": 3}')
-        if settings is not None and not isinstance(settings, Mapping):
+        if settings is not None and (not isinstance(settings, Mapping) or None in settings.values()):
             raise TypeError('settings must map keys to values, as in {"num.partitions": 3}')
         if isinstance(args, str):
             raise TypeError('args must be a list of flags, as in ["--secure"]')

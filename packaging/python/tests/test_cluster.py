@@ -11,6 +11,8 @@ def test_a_failed_start_has_the_servers_message() -> None:
     for name, value in {"topics": ["orders"], "settings": ["num.partitions=3"], "args": "--secure"}.items():
         with pytest.raises(TypeError, match=f"{name} must"):
             Cluster(**{name: value})
+    with pytest.raises(TypeError, match="settings must"):
+        Cluster(settings={"broker.rack": None})
 
 
 def test_close_deletes_the_data() -> None:
