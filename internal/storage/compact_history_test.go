@@ -493,7 +493,7 @@ func compactHistories(t *testing.T, n uint64, kills bool) {
 		}
 	}
 	for _, what := range compactMarks {
-		if counts[what] == 0 {
+		if counts[what] == 0 && !isSingleSeed() {
 			t.Errorf("nothing of the kind has happened: %s", what)
 		}
 	}

@@ -34,7 +34,7 @@ func TestHistories(t *testing.T) {
 		}
 	}
 	for _, what := range marks {
-		if counts[what] == 0 {
+		if counts[what] == 0 && !isSingleSeed() {
 			t.Errorf("nothing of the kind has happened: %s", what)
 		}
 	}
@@ -97,6 +97,9 @@ var (
 	seedCount = flag.Uint64("seeds", 0, "how many seeds to take of each kind; 0: some, as time allows")
 	thorough  = flag.Bool("thorough", false, "take ten times the seeds, and crash at every operation of a sweep")
 )
+
+// isSingleSeed reports whether the run is a trial of the search or a replay, which cannot reach every situation.
+func isSingleSeed() bool { return *seedCount == 1 }
 
 // seeds yields a tenth of n seeds, all with -thorough, or those that the flags select. A long run:
 //

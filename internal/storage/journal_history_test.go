@@ -76,7 +76,7 @@ func TestSharedJournalHistories(t *testing.T) {
 	}
 	t.Log(counts)
 	for _, what := range marks {
-		if counts[what] == 0 {
+		if counts[what] == 0 && !isSingleSeed() {
 			t.Errorf("no history had this: %s", what)
 		}
 	}
