@@ -216,6 +216,10 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 	}
 	if err == nil {
 		p := &ev.resp.Responses[0].Partitions[0]
+		if q.hasFoundedTooEarly(ev.logEnd.Offset, p.CurrentLeader.LeaderEpoch) {
+			q.stopSecondQuorum()
+			return
+		}
 		var endpoints []Endpoint
 		for _, e := range ev.resp.NodeEndpoints {
 			if e.NodeId == p.CurrentLeader.LeaderId && e.Port > 0 && e.Port <= 65535 {

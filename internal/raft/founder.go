@@ -77,6 +77,12 @@ func (q *Quorum) isPredecessor(k ReplicaKey) bool {
 		q.voters().Contains(q.cfg.key()) && !q.history.WasVoter(k, math.MaxInt64)
 }
 
+// hasFoundedTooEarly reports whether the response to a Fetch from before the founding shows an earlier quorum. By
+// following its leader, the founder would append that quorum's records to its own.
+func (q *Quorum) hasFoundedTooEarly(fetchOffset int64, responseEpoch int32) bool {
+	return q.isFounder && fetchOffset == 0 && !q.isAboutToFound() && responseEpoch > q.election.Epoch
+}
+
 // giveUpFounding leaves the node as --no-initial-controllers would have formatted it.
 func (q *Quorum) giveUpFounding() {
 	if err := snapshot.RemoveBootstrapVoters(q.env.FS(), q.raftLog.Dir()); err != nil {
@@ -90,7 +96,7 @@ func (q *Quorum) giveUpFounding() {
 		"if no majority of its voters is left, run ottla metadata-quorum recover", "cluster", q.cfg.ClusterID)
 }
 
-// stopSecondQuorum stops a founder that is still alone, after the leader of an earlier quorum has reached it.
+// stopSecondQuorum stops a founder that is still alone, once an earlier quorum has shown itself.
 func (q *Quorum) stopSecondQuorum() {
 	if !q.stopped && q.voters().IsOnlyVoter(q.cfg.key()) {
 		q.fault(errors.Join(q.secondQuorumError(), env.WriteFileAtomic(q.env.FS(), q.secondQuorumPath(), nil, 0o644)))

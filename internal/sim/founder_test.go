@@ -126,6 +126,23 @@ func TestAFounderThatDidNotListenStops(t *testing.T) {
 	r.rejoin(founder)
 }
 
+// The founder elects itself while its first Fetch is on the way. The first records of both logs have epoch 1, so
+// the leader would find no divergence.
+func TestAFounderWithRecordsFollowsNoBootstrapServer(t *testing.T) {
+	for seed := range uint64(3) {
+		r, founder, _ := newFoundedRun(t, seed)
+		r.must(r.Shutdown(founder))
+		r.RunFor(5 * time.Second)
+		r.must(r.configure(founder, "controller.quorum.auto.join.enable=false", "controller.quorum.bootstrap.servers=b2:9093,b3:9093"))
+		r.replaceVolume(founder, format.Options{Standalone: true})
+		r.Restart(founder)
+		r.RunUntil(10*time.Second, func() bool { return founder.err != nil })
+		r.expect(founder.err != nil && strings.Contains(founder.err.Error(), "second quorum"), "the founder's error is %v", founder.err)
+		r.must(r.configure(founder))
+		r.rejoin(founder)
+	}
+}
+
 // Two voters return with their old directory ids and without their records, so they outvote the third.
 func TestAVoterKeepsCommittedMetadataAcrossRestarts(t *testing.T) {
 	r := newElectionRun(t, Layout{Controllers: 3, Brokers: 3, Combined: true})
