@@ -297,6 +297,10 @@ func (c *fetchCall) onSent() {
 	}
 }
 
+// deferredThrottleMs marks a response that leaves records out because of a busy disk. Without a throttle time,
+// backups and the tools that compare logs would conclude that compaction has removed those records.
+const deferredThrottleMs = 1
+
 // fillResponse adds the results to the response, grouping consecutive partitions of one topic.
 func (c *fetchCall) fillResponse() {
 	var topic *protocol.FetchResponseFetchableTopicResponse
@@ -305,6 +309,9 @@ func (c *fetchCall) fillResponse() {
 		part, r := &c.fetch.Parts[i], &c.fetch.Results[i]
 		if r.Omit {
 			continue
+		}
+		if r.IsDeferred {
+			c.resp.ThrottleTimeMs = deferredThrottleMs
 		}
 		if last == nil || last.Topic != part.Topic || last.TopicID != part.TopicID {
 			c.resp.Responses = resize(c.resp.Responses, len(c.resp.Responses)+1)

@@ -102,6 +102,8 @@ type FetchResult struct {
 	// Omit tells the caller to leave this partition out of an incremental response, because nothing
 	// has changed since the session's last response.
 	Omit bool
+	// IsDeferred is set if the partition has records that were not read, because too many reads wait for its disk.
+	IsDeferred bool
 	// Compaction is set for a follower that is below the high watermark of a compacted log, and for
 	// one that may start over as it has asked.
 	Compaction *protocol.CompactionNotice

@@ -126,7 +126,7 @@ func (p *Partition) readRecords(log Log, f *Fetch, offset, readLimit int64, maxB
 		// Allow at least one batch, because a batch larger than the allowance would never be sent.
 		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true
 	}
-	region, err := p.readLocal(log, f, offset, readLimit, maxBytes, minOne)
+	region, err := p.readLocal(log, f, offset, readLimit, maxBytes, minOne, r)
 	var aborted []AbortedTxn
 	if f.ReadCommitted && region.Len > 0 {
 		aborted = log.AbortedTxns(offset, region.Next)
@@ -154,13 +154,14 @@ func (p *Partition) readRecords(log Log, f *Fetch, offset, readLimit int64, maxB
 }
 
 // readLocal reads a leader's latest small batches from memory, and all else from the log's files.
-func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxBytes int, minOne bool) (Slice, error) {
+func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxBytes int, minOne bool, r *FetchResult) (Slice, error) {
 	if p.isLeader() && f.ReplicaID != AnyReplicaReader {
 		if region, ok := log.ReadRecent(offset, maxBytes, readLimit); ok {
 			return region, nil
 		}
 	}
 	if f.isDeferredBy(log) {
+		r.IsDeferred = true
 		return Slice{Next: offset}, nil
 	}
 	if f.kind == pushOnly {

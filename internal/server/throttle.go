@@ -79,6 +79,9 @@ func (x *call) throttle(resp protocol.Response) {
 func handlerThrottleMs(resp protocol.Response) int32 {
 	switch r := resp.(type) {
 	case *protocol.FetchResponse:
+		if len(r.Responses) > 0 { // a quota leaves no partitions, so a busy disk is the cause
+			return 0
+		}
 		return r.ThrottleTimeMs
 	case *protocol.CreateTopicsResponse:
 		return r.ThrottleTimeMs

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
@@ -95,6 +98,25 @@ func TestBackupRestoreKeepsTheIntactPartOfASharedObject(t *testing.T) {
 	first, _, _ := r.consume(r.dst, "t", 0)
 	second, _, _ := r.consume(r.dst, "u", 0)
 	r.expect(len(plan.Losses) == 1 && len(first)+len(second) == 1, "the restore has %v and %v, and has lost %q", first, second, plan.Losses)
+}
+
+func TestBackupTakesNoBusyDiskForACompactedLog(t *testing.T) {
+	r, _ := newBackedUpTopic(t, "cleanup.policy=compact")
+	m, p, _ := leaderReplica(r.src, "t", 0)
+	m.machine.Do("lose", func() { r.must(p.Log().TruncateTo(2)) })
+	r.produce(r.src, "t", "x="+strings.Repeat("2", 60_000)) // too large to be kept in memory
+	r.produce(r.src, "t", "y=2")
+	meter := m.node.Logs().Stalls.Meter(path.Dir(p.Log().Dir()))
+	for range stall.MaxReads {
+		meter.BeginRead()
+	}
+	r.launchBackup(false /* once */)
+	r.RunFor(3 * time.Second)
+	meter.EndRead()
+	r.RunFor(5 * time.Second)
+	events := r.status.Last.State.Topics["t"].Truncations
+	r.expect(len(events) == 1, "the backup has joined two histories; the topic has the events %+v", events)
+	r.expect(m.node.Server().Throttled() == 0, "the busy disk counts as an exceeded quota")
 }
 
 func TestBackupNoticesALogThatWasReplacedInTheSameEpoch(t *testing.T) {

@@ -36,7 +36,7 @@ type Reader struct {
 	Name string
 	// Ask sends a request to the replica's broker.
 	Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
-	// Timeout bounds the wait for a high watermark, and for records of a remote tier.
+	// Timeout bounds the wait for a high watermark, and for records of a remote tier or a busy disk.
 	Timeout time.Duration
 
 	Topic     string
@@ -109,7 +109,7 @@ func (r *Reader) listOffset(ctx context.Context, timestamp int64, isolation int8
 	return found.Offset, resp.Version, r.Check(found.ErrorCode)
 }
 
-// fetch sends one Fetch at the reader's position, and repeats it while a quota throttles it.
+// fetch sends one Fetch at the reader's position, and repeats it while a quota or a busy disk holds the records back.
 func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponseTopicPartition, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.Partition, r.next, maxBytes
@@ -119,7 +119,7 @@ func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponse
 		req.MinBytes, req.MaxWaitMillis = 1, 500 // a tiered read needs the time
 	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.Topic, TopicID: r.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	for {
+	for deadline := time.Now().Add(r.Timeout); ; {
 		raw, err := r.Ask(ctx, req)
 		if err != nil {
 			return nil, err
@@ -128,7 +128,14 @@ func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponse
 		case resp.ErrorCode != 0:
 			return nil, r.Check(resp.ErrorCode)
 		case len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1:
-			return &resp.Topics[0].Partitions[0], r.Check(resp.Topics[0].Partitions[0].ErrorCode)
+			found := &resp.Topics[0].Partitions[0]
+			isHeldBack := resp.ThrottleMillis > 0 && found.ErrorCode == 0 && len(found.RecordBatches) == 0 && r.next < found.LastStableOffset
+			if !isHeldBack || maxBytes < fetchBytes {
+				return found, r.Check(found.ErrorCode)
+			}
+			if time.Now().After(deadline) {
+				return nil, fmt.Errorf("%s has held back the records at offset %d for %v; check its disk and its quotas", r.Name, r.next, r.Timeout)
+			}
 		case resp.ThrottleMillis == 0:
 			return nil, r.errLeftOut()
 		}
