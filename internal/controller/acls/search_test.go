@@ -1,0 +1,49 @@
+package acls
+
+import (
+	"errors"
+	"log/slog"
+	"strconv"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/timeline"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+func TestOnlyFiltersWithoutANameReachTheLimitOnComparisons(t *testing.T) {
+	const entries = 5000
+	m := New(slog.New(slog.DiscardHandler), timeline.NewRegistry(), nil)
+	for i := range entries {
+		id := uuid.UUID{byte(i >> 8), byte(i)}
+		m.entries.Put(id, &metadata.AccessControlEntryRecord{
+			Id: id, ResourceType: acl.ResourceTopic, ResourceName: strconv.Itoa(i), Principal: "User:" + strconv.Itoa(i),
+		})
+	}
+	all := acl.Filter{ResourceType: acl.ResourceAny, PatternType: acl.PatternAny, Operation: acl.OperationAny, Permission: acl.PermissionAny}
+	s := m.newSearch()
+	for i := range entries {
+		byName, byPrincipal := all, all
+		byName.ResourceName = new(strconv.Itoa(i))
+		byPrincipal.Principal = new("User:" + strconv.Itoa(i))
+		for _, filter := range []acl.Filter{byName, byPrincipal} {
+			if matches, err := s.find(filter); len(matches) != 1 {
+				t.Fatalf("a filter for entry %d has %d matches, and the error %v", i, len(matches), err)
+			}
+		}
+	}
+
+	s = m.newSearch()
+	groups := all
+	groups.ResourceType = acl.ResourceGroup
+	for i := range maxComparisons / entries {
+		if _, err := s.find(groups); err != nil {
+			t.Fatalf("filter %d: %v", i, err)
+		}
+	}
+	if _, err := s.find(groups); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("above the limit: %v", err)
+	}
+}
