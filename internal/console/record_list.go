@@ -68,6 +68,7 @@ func (r *request) recordList(t *image.Topic) page {
 	p.addHits(s.Hits)
 	p.addProgress(s)
 	p.addOmissions(s.Positions)
+	p.note(r.heldBack(t, s.Positions))
 	if slices.ContainsFunc(s.Positions, func(at search.Position) bool { return at.HasMore() }) {
 		p.Older = r.with("cursor", cursorOf(s.Positions))
 	}
@@ -183,6 +184,23 @@ func (p *recordListPage) addOmissions(positions []search.Position) {
 	if len(remote) > 0 {
 		p.note("Older records of " + partitionNames(remote) + " are in remote storage, which the console neither lists nor searches. The command below reads them.")
 	}
+}
+
+// heldBack names the partitions whose newest records stay above the high watermark. A producer with acks=1
+// has been told that they arrived.
+func (r *request) heldBack(t *image.Topic, positions []search.Position) string {
+	need := minISR(r.img, r.node.Node().Config(), t.Name)
+	var held []int32
+	for _, at := range positions {
+		if at.LogEnd > at.HighWatermark && partitionState(t.Partition(at.Partition), need) == stateUnderMinISR {
+			held = append(held, at.Partition)
+		}
+	}
+	if len(held) == 0 {
+		return ""
+	}
+	return "The newest records of " + partitionNames(held) + " wait for replication, because the ISR is below min.insync.replicas. " +
+		"Neither consumers nor this page can read them yet."
 }
 
 func (p *recordListPage) note(text string) {

@@ -119,6 +119,8 @@ func fieldOf(r *record.Record, name string) []byte {
 // Outside says why an offset is not in the readable part of the local log. It is empty if it is.
 func (p *Position) Outside(offset int64) string {
 	switch {
+	case offset >= p.HighWatermark && offset < p.LogEnd:
+		return fmt.Sprintf("Offset %d is in the leader's log, but waits for replication: the high watermark is %d.", offset, p.HighWatermark)
 	case offset >= p.HighWatermark:
 		return fmt.Sprintf("Offset %d does not exist yet: the high watermark is %d.", offset, p.HighWatermark)
 	case offset < p.LogStart:
@@ -131,7 +133,7 @@ func (p *Position) Outside(offset int64) string {
 
 // lookUp visits the record at an offset. It returns the header of its batch, or why the record is missing.
 func lookUp(log *storage.Log, offset int64, visit func(record.Batch, *record.Record)) (header record.Batch, missing string, _ error) {
-	bounds := Position{LogStart: log.StartOffset(), LocalStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark()}
+	bounds := Position{LogStart: log.StartOffset(), LocalStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark(), LogEnd: log.EndOffset()}
 	if why := bounds.Outside(offset); why != "" {
 		return nil, why, nil
 	}

@@ -53,6 +53,7 @@ func (r *reader) advance(log *storage.Log, p *Position) error {
 
 func (r *reader) open(log *storage.Log, p *Position) error {
 	p.HighWatermark = log.HighWatermark()
+	p.LogEnd = log.EndOffset()
 	if p.Before == Newest && r.scan.UntilMs != Newest {
 		later, ok, err := log.OffsetForTimestamp(r.scan.UntilMs + 1)
 		if err != nil {
@@ -115,6 +116,10 @@ func (r *reader) read(log *storage.Log, p *Position) error {
 			r.skip(p, header, tooLarge(region))
 		}
 		return err
+	}
+	if r.scan.Records > 0 && r.scan.Bytes+int64(region.Len) > r.scan.MaxBytes {
+		r.scan.Spent = true
+		return nil
 	}
 	buf := env.NewBuffer(region.Len)
 	defer buf.Release()

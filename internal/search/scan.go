@@ -21,13 +21,14 @@ type Scan struct {
 	Text  []byte // empty for all records
 	// UntilMs makes a partition whose Before is Newest start before its first record with a later timestamp.
 	UntilMs  int64
-	MaxBytes int64 // the last read may exceed it
+	MaxBytes int64 // only the read that finds the first record may exceed it
 
 	Positions []Position
 	Hits      []Hit // by descending Rank
 	Bytes     int64 // read from the logs
 	Records   int64 // examined
 	Complete  bool
+	Spent     bool // the next read would exceed MaxBytes
 }
 
 // Position is the progress in one partition.
@@ -39,6 +40,7 @@ type Position struct {
 
 	Opened                              bool // the following fields are set
 	LogStart, LocalStart, HighWatermark int64
+	LogEnd                              int64
 	NextMs                              int64 // the largest timestamp of the batch below Before
 	Rank                                int64 // of the last hit
 	Span                                int64 // offsets that the next read tries to cover
@@ -52,7 +54,7 @@ func (p *Position) HasMore() bool { return p.Error == "" && (!p.Opened || p.Befo
 func (p *Position) nextRank() int64 { return min(p.NextMs, p.Rank) }
 
 // Ended reports whether a further step would do nothing.
-func (s *Scan) Ended() bool { return s.Complete || s.Bytes >= s.MaxBytes }
+func (s *Scan) Ended() bool { return s.Complete || s.Spent || s.Bytes >= s.MaxBytes }
 
 // Step returns the scan as it is when it has ended, or when pause returns true. It always makes progress.
 func Step(s Scan, logOf func(partition int32) (*storage.Log, error), pause func() bool) Scan {

@@ -131,6 +131,26 @@ func matching(values map[int64]string, start int64, text string) (offsets []int6
 	return offsets
 }
 
+func TestOnlyTheFirstBatchExceedsTheBudget(t *testing.T) {
+	log := openLog(t)
+	for offset := range int64(4) {
+		b := record.NewBuilder(offset, record.None)
+		b.Append(1, nil, make([]byte, 40_000))
+		appendBatch(t, log, b)
+	}
+	never := func() bool { return false }
+	for maxBytes, want := range map[int64]int{1000: 1, 50_000: 1, 100_000: 2} {
+		s := Scan{UntilMs: Newest, MaxBytes: maxBytes, Positions: []Position{{Before: Newest}}}
+		s = Step(s, func(int32) (*storage.Log, error) { return log, nil }, never)
+		if len(s.Hits) != want || s.Complete || !s.Ended() {
+			t.Errorf("a budget of %d bytes: %d hits in %d bytes, complete: %t", maxBytes, len(s.Hits), s.Bytes, s.Complete)
+		}
+		if hits := allPages(t, []*storage.Log{log}, "", maxBytes, never); len(hits) != 4 {
+			t.Errorf("a budget of %d bytes: %d hits on all pages", maxBytes, len(hits))
+		}
+	}
+}
+
 func TestMissingRecordsAreExplained(t *testing.T) {
 	log := openLog(t)
 	for _, offset := range []int64{0, 2, 4, 5} {
@@ -144,7 +164,7 @@ func TestMissingRecordsAreExplained(t *testing.T) {
 	stored, err := os.ReadFile(path)
 	check(t, err)
 	check(t, os.WriteFile(path, []byte(strings.Replace(string(stored), "value-4", "damaged", 1)), 0o600))
-	for offset, want := range map[int64]string{0: "deleted", 3: "Compaction", 4: "cannot be opened", 5: "does not exist yet"} {
+	for offset, want := range map[int64]string{0: "deleted", 3: "Compaction", 4: "cannot be opened", 5: "waits for replication", 6: "does not exist yet"} {
 		if d, err := Describe(log, offset); err != nil || !strings.Contains(d.Missing, want) {
 			t.Errorf("offset %d: %q, %v", offset, d.Missing, err)
 		}

@@ -99,6 +99,20 @@ func TestFindRecords(t *testing.T) {
 	v.refuses(http.StatusServiceUnavailable, fmt.Sprintf("/topics/orders/%d/records/0", lost), "Could not read")
 }
 
+func TestRecordsUnderMinISRAreMentioned(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 2}, "default.replication.factor=2", "min.insync.replicas=2")
+	v := openConsole(t, c, "127.0.0.1:0")
+	client := shop.Client(t, c.BootstrapServers(), kgo.DefaultProduceTopic("t"), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	shop.CreateTopic(t, client, "t", 1)
+	v.lab("stop", 2)
+	v.await("/topics/t/0", "under min ISR")
+	v.lacks("/topics/t/records", "wait for replication")
+	shop.Check(t, client.ProduceSync(t.Context(), kgo.StringRecord("needle")).FirstErr())
+	v.await("/topics/t/records?q=needle", "partition 0 wait for replication", "in the records that were searched")
+	v.refuses(http.StatusNotFound, "/topics/t/0/records/0", "waits for replication")
+}
+
 func TestOneRecord(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, cluster.Options{Brokers: 1})
