@@ -49,9 +49,12 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 	case f.Time != "":
 		at, err := parseMoment(f.Time, time.Now())
 		if err != nil {
-			return s, fmt.Errorf("the time %.50q is invalid; write 12:04, 2026-03-01 12:04:30 or milliseconds since 1970", f.Time)
+			return s, fmt.Errorf("the time %.50q is invalid; write 12:04, 2026-03-01 12:04:30, RFC 3339 (in a URL, + is %%2B) or milliseconds since 1970", f.Time)
 		}
 		s.UntilMs = at.value
+		if at.isTime {
+			s.UntilMs += precisionOf(f.Time).Milliseconds() - 1
+		}
 	}
 	first, count, err := f.partitions(t)
 	if err != nil {
@@ -64,6 +67,19 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 		err = applyCursor(f.Cursor, s.Positions)
 	}
 	return s, err
+}
+
+// precisionOf returns the smallest unit of a valid time. "Up to 12:04" includes all of that minute.
+func precisionOf(text string) time.Duration {
+	switch colons := strings.Count(text, ":"); {
+	case strings.ContainsAny(text, ".,"):
+		return time.Millisecond
+	case colons == 0:
+		return 24 * time.Hour
+	case colons == 1:
+		return time.Minute
+	}
+	return time.Second
 }
 
 func badOffset(text string) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -64,6 +65,10 @@ func (r *request) recordList(t *image.Topic) page {
 		out.status = http.StatusBadRequest
 		return out
 	}
+	if f.Time != "" {
+		p.note(time.UnixMilli(s.UntilMs).UTC().Format("Up to 2006-01-02 15:04:05.000 UTC."))
+	}
+	p.noteUnknownParameters(r.query)
 	s = r.scanLeaders(t, s)
 	p.addHits(s.Hits)
 	p.addProgress(s)
@@ -201,6 +206,16 @@ func (r *request) heldBack(t *image.Topic, positions []search.Position) string {
 	}
 	return "The newest records of " + partitionNames(held) + " wait for replication, because the ISR is below min.insync.replicas. " +
 		"Neither consumers nor this page can read them yet."
+}
+
+// noteUnknownParameters names the first one, which the viewer may take for a filter.
+func (p *recordListPage) noteUnknownParameters(query url.Values) {
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains([]string{"q", "partition", "offset", "time", "cursor", "format"}, name) {
+			p.note(fmt.Sprintf("The parameter %.50q has no effect. The filters are q, partition, offset and time.", name))
+			return
+		}
+	}
 }
 
 func (p *recordListPage) note(text string) {

@@ -64,14 +64,22 @@ func TestFindRecords(t *testing.T) {
 	shop.Check(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	for query, want := range map[string][]string{
 		"": all, "q=trace": all, "q=k77": {"k77"}, "q=%3C5%3E": {"k5"}, "q=name78": {"k78"}, "q=trace79": {"k79"}, "q=k77&partition=0": nil,
-		"time=1970-01-01+00:01:40": all[29:], "time=1000": {"k1", "k0"}, "time=1960-01-01": nil, "partition=1&offset=1": {"k4", "k1"}, "partition=3": nil,
+		"time=1970-01-01+00:01:40": all[29:], "time=1970-01-01+00:01": all[10:],
+		"time=1000": {"k1", "k0"}, "time=1960-01-01": nil, "partition=1&offset=1": {"k4", "k1"}, "partition=3": nil,
 	} {
 		if got := v.keys("/topics/orders/records.json?" + query); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", query, got, want)
 		}
 	}
 	v.await("/topics/orders/records?q=%3C5%3E", "<mark>&lt;5&gt;</mark>")
-	v.await("/topics/orders/records?q=absent", "No match", "130 records", "4 partitions", "No older local record")
+	v.await("/topics/orders/records?q=absent", "No match", "130 records", "4 partitions", "reached the start", "white space")
+	for text, want := range map[string]string{
+		"1970-01-01": "01 23:59:59.999", "1970-01-01+00:01": "01 00:01:59.999", "1970-01-01T01:00:05%2B01:00": "01 00:00:05.999",
+		"1970-01-01+00:00:05.250": "01 00:00:05.250", "1798761750": "21 19:39:21.750",
+	} {
+		v.await("/topics/orders/records?time="+text, "Up to 1970-01-"+want+" UTC.")
+	}
+	v.await("/topics/orders/records?key=k1", "has no effect")
 	v.lacks("/topics/orders/records?q=absent", "data-live")
 	v.await("/topics/orders/records?partition=0&offset=99", "Offset 99 does not exist yet")
 	for query, message := range map[string]string{
