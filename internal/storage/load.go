@@ -95,6 +95,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 			flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, recent: o.Recent, onDamage: o.OnDamage,
 		},
 		producers: producerState{state: producer.NewState(o.Config.ProducerExpiry)},
+		removals:  removalState{hasStartEntry: o.StartKnown},
 		loaded:    loadResult{checksStart: o.CheckStart},
 	}
 	l.producers.state.Ledger = o.Producers

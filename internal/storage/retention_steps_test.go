@@ -150,3 +150,41 @@ func TestFsyncedAppendDuringRetentionSurvivesACrash(t *testing.T) {
 		}
 	}
 }
+
+func TestAPowerCutUndoesNoCheckpointedDeletion(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	batch := someBatch(t, []byte("v"))
+	for seed := range uint64(20) {
+		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
+		check(errors.Join(node.FS().MkdirAll("/t-0", 0o755), node.FS().SyncDir("/")))
+		options := storage.LogOptions{Dir: "/t-0", CheckStart: true, Config: storage.LogConfig{
+			SegmentBytes: len(batch), SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, MaxMessageBytes: len(batch),
+			FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
+		}}
+		l, err := storage.OpenLog(node, options)
+		check(err)
+		for range 3 {
+			_, err := l.AppendAsLeader(slices.Clone(batch), 1, storage.AppendOptions{ProduceVersion: 9})
+			check(err)
+		}
+		l.SetHighWatermark(3)
+		check(errors.Join(l.Flush(), l.AdvanceStart(2)))
+		l.StartCheckpoint()
+		check(l.DeleteOldSegments(0))
+		if start, needed := l.StartCheckpoint(); needed {
+			options.StartOffset = start
+			options.StartKnown = true
+		}
+		node.Crash()
+		recovered, err := storage.OpenLog(node.Restart(), options)
+		check(err)
+		if start := recovered.StartOffset(); start != 2 {
+			t.Errorf("seed %d: the log starts at offset %d, but was deleted up to 2", seed, start)
+		}
+	}
+}

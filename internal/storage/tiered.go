@@ -214,7 +214,8 @@ func (ld *loader) tieredStart() int64 {
 
 // StartCheckpoint returns the log's entry for log-start-offset-checkpoint. needed is false if the
 // log is not tiered and starts at its first segment, because loading then finds the same offset
-// without an entry.
+// without an entry. An entry stays until the directory is fsynced, because a power cut can bring the
+// deleted segments back until then.
 func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -222,8 +223,10 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	if cfg.Provisional {
 		start = min(start, l.tier.startIfTiered)
 	}
-	l.removals.startMoved.Store(false)
-	needed = cfg.Tier != nil || start != l.views.published.segments[0].Base || l.removals.isChangingDir
+	hasMoved := l.removals.startMoved.Swap(false)
+	segmentsMayReturn := (hasMoved || l.removals.hasStartEntry) && l.flushing.dirChanges != l.flushing.dirChangesSynced
+	needed = cfg.Tier != nil || start != l.views.published.segments[0].Base || l.removals.isChangingDir || segmentsMayReturn
+	l.removals.hasStartEntry = needed
 	if needed {
 		l.confirmStart(start)
 	}

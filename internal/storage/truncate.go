@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// removalState belongs to truncation and retention. Log.mu guards markers and isChangingDir.
+// removalState belongs to truncation and retention. Log.mu guards the fields that are not atomic.
 type removalState struct {
 	// unlinkMu is held while *.deleted files are removed. Each step of retention has its own timer
 	// for that, and on a slow disk each would otherwise block a thread.
@@ -23,6 +23,7 @@ type removalState struct {
 	// markRemovalPending.
 	markers       []string
 	isChangingDir bool        // during changeDirBesideAppends, when deleted segments may still have their files
+	hasStartEntry bool        // the log is in log-start-offset-checkpoint; see StartCheckpoint
 	startMoved    atomic.Bool // see StartMoved
 	// futureTimestampWarned is the base offset, plus one, of the last segment for which retention
 	// has warned of a future timestamp.
