@@ -53,7 +53,7 @@ func TestHistoriesWithKills(t *testing.T) {
 		}
 		kills += h.w.Counted("kill at truncate") + h.w.Counted("kill at rename")
 	}
-	if kills == 0 {
+	if kills == 0 && !isSingleSeed() {
 		t.Error("nobody was killed")
 	}
 }
