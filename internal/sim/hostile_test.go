@@ -207,6 +207,9 @@ func (h *hostile) messages(t *testing.T, conn *rpc.Client) (out []*schemas.Messa
 	return out
 }
 
+// maxPipelined keeps a request that waits by design, such as a long poll, from holding back hundreds of others.
+const maxPipelined = 40
+
 // attack sends random requests, often pipelined, and then checks that a new topic can still be
 // created and used.
 func attack(t *testing.T, seed uint64, addr string, requests int) {
@@ -223,7 +226,7 @@ func attack(t *testing.T, seed uint64, addr string, requests int) {
 	h := &hostile{r: rand.New(rand.NewPCG(seed, 2)), w: w, l: l}
 	conn := rpc.NewClient(w.client, addr, "hostile")
 	ms := h.messages(t, conn)
-	answered := 0
+	answered, waiting := 0, 0
 	for range requests {
 		m := ms[h.r.IntN(len(ms))]
 		api := protocol.Lookup(int16(m.ID))
@@ -244,6 +247,13 @@ func attack(t *testing.T, seed uint64, addr string, requests int) {
 				}
 			}()
 			w.RunUntil(time.Duration(h.r.IntN(100))*time.Millisecond, func() bool { return a.done })
+			waiting++
+			if waiting == maxPipelined {
+				w.RunUntil(time.Minute, func() bool { return a.done })
+			}
+			if a.done {
+				waiting = 0
+			}
 		}()
 		if w.err != nil {
 			t.Fatalf("seed %d: the node stops after %.2000s: %v", seed, text, w.err)
