@@ -10,22 +10,41 @@ import (
 
 // These tests check that a slow follower leaves the ISR under the same loads as with a Kafka leader.
 
+// overloadOneFollower lets four librdkafka producers offer twice what broker 2 can receive. That broker must leave
+// the ISR within the limit, and then all records must be acknowledged.
+func overloadOneFollower(t *testing.T, seed uint64, recordBytes int, limit time.Duration) *slownessRun {
+	plan := threeReplicas(4, producerPlan{
+		clientLibrary: librdkafka, batchBytes: recordBytes, bytesPerSecond: 500_000, collects: true, unacked: 100_000,
+	})
+	plan.seed = seed
+	r := plan.start(t)
+	r.shapeLinks(1_000_000, 0)
+	r.startProducers()
+	took := r.await("the shrink", limit, r.hasShrunk)
+	r.await("the end of the producers' backlog", 5*time.Second, func() bool {
+		return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() || p.waitingBytes() >= recordBytes })
+	})
+	if isr := r.replica(1, r.topics[0]).State().ISR; !slices.Equal(isr, []int32{1, 3}) {
+		t.Errorf("with seed %d and records of %d bytes, the ISR is %v after %s", seed, recordBytes, isr, took)
+	}
+	return r
+}
+
+// This is the usual history. With some seeds, such as 1, the producers fall out of step and a request times out:
+// see the limits in docs/design/backpressure.md.
 func TestOneSlowFollowerOfThreeLeavesTheISR(t *testing.T) {
 	thorough.Only(t)
 	for _, recordBytes := range []int{50_000, 10_000} {
-		r := threeReplicas(4, producerPlan{
-			clientLibrary: librdkafka, batchBytes: recordBytes, bytesPerSecond: 500_000, collects: true, unacked: 100_000,
-		}).start(t)
-		r.shapeLinks(1_000_000, 0)
-		r.startProducers()
-		took := r.await("the shrink", 110*time.Second, r.hasShrunk)
-		r.await("the end of the producers' backlog", 5*time.Second, func() bool {
-			return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() || p.waitingBytes() >= recordBytes })
-		})
-		if isr := r.replica(1, r.topics[0]).State().ISR; !slices.Equal(isr, []int32{1, 3}) {
-			t.Errorf("with records of %d bytes, the ISR is %v after %s", recordBytes, isr, took)
-		}
+		r := overloadOneFollower(t, 2, recordBytes, 110*time.Second)
 		r.must(r.checkNoRetries())
+	}
+}
+
+func TestASlowFollowerLeavesBeforeAnyRecordExpires(t *testing.T) {
+	thorough.Only(t)
+	const deliveryTimeout = 5 * time.Minute // librdkafka's
+	for seed := range uint64(10) {
+		overloadOneFollower(t, seed+1, 10_000, deliveryTimeout-5*time.Second)
 	}
 }
 
