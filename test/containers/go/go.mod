@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla/test/containers/go
 
 go 1.26.8
 
-toolchain go1.26.8
-
 require (
 	github.com/testcontainers/testcontainers-go/modules/kafka v0.40.0
 	github.com/twmb/franz-go v1.22.3
