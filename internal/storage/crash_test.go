@@ -103,7 +103,7 @@ func isSingleSeed() bool { return *seedCount == 1 }
 
 // seeds yields a tenth of n seeds, all with -thorough, or those that the flags select. A long run:
 //
-//	go test ./internal/storage -run 'Histories$|TestCrashAt|TestEverySync' -seed 1000 -seeds 5000 -timeout 0
+//	go test ./internal/storage -run 'Histories$|TestCrashAt|TestEverySync' -thorough -seed 1000 -seeds 5000 -timeout 0
 func seeds(n uint64) iter.Seq[uint64] {
 	if !*thorough {
 		n = max(n/10, 1)
