@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 	"github.com/ottla-io/ottla/test/thorough"
@@ -42,10 +43,15 @@ func TestToolsGoOnBesideHugeRecords(t *testing.T) {
 	for range 16 {
 		is(t, "error of a large record", n.produce("t", 1, hugeBatch(t, 30)).ErrorCode, 0)
 	}
+	n.create("large", 2)
+	for i := range int32(24) {
+		is(t, "error of a large record", n.produce("large", i%2, hugeBatch(t, 30)).ErrorCode, 0)
+	}
 	store := " --store file://" + t.TempDir()
 	for _, c := range []struct{ command, want string }{
-		{"backup run --once" + store, "topics=1"},
-		{"backup verify" + store, "17 records"},
+		{"backup run --once" + store, "topics=2"},
+		{"backup verify" + store, "41 records"},
+		{"consumer-perf-test --topic large --num-records 24", `, 720\.0+, [\d.]+, 24, `},
 		{
 			"console-consumer --topic t --from-beginning --max-messages 16 --timeout-ms 30000 --formatter-property print.value=false",
 			`(?s)t-0: cannot read the batch at offset 0: more than 134217728 .*total of 16 messages`,
@@ -63,4 +69,24 @@ func TestToolsGoOnBesideHugeRecords(t *testing.T) {
 		is(t, "error of getrusage", syscall.Getrusage(syscall.RUSAGE_SELF, &own), nil)
 		is(t, c.command+" stays within 400 MiB", peak <= max(400, own.Maxrss>>10), true)
 	}
+}
+
+func TestAShareConsumerDiscardsNothingBehindAHugeRecord(t *testing.T) {
+	t.Parallel()
+	onlyOurs(t)
+	n := start(t, "share.coordinator.state.topic.num.partitions=1", "group.share.min.heartbeat.interval.ms=100", "group.share.heartbeat.interval.ms=100")
+	n.create("t", 1)
+	const ofGroup = 32
+	is(t, "error of the group's setting", n.put(ofGroup, "g", "share.auto.offset.reset=earliest"), 0)
+	for _, b := range [][]byte{batch(1), hugeBatch(t, 129), batch(1)} {
+		is(t, "error of Produce", n.produce("t", 0, b).ErrorCode, 0)
+	}
+	args := strings.Fields("console-share-consumer --topic t --group g --timeout-ms 30000 --bootstrap-server " + n.Bootstrap)
+	out, err := exec.CommandContext(t.Context(), servertest.Binary(t), args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), record.ErrTooLarge.Error()) {
+		t.Errorf("the consumer ends with %v:\n%s", err, out)
+	}
+	req := &protocol.DescribeShareGroupOffsetsRequest{Groups: []protocol.DescribeShareGroupOffsetsRequestGroup{{GroupId: "g"}}}
+	resp := ask[*protocol.DescribeShareGroupOffsetsResponse](n.dial(), 1, req)
+	is(t, "records that the group still gets", resp.Groups[0].Topics[0].Partitions[0].Lag, 2)
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,23 +39,90 @@ func ExplainTooLarge(err error) error {
 // ErrFetchAgain ends a partition's records early. Its next fetch continues after them.
 var ErrFetchAgain = errors.New("the response has decompressed to its limit")
 
+// A Fetch response may decompress to responseBytes, plus ordinaryRatio times its size. The batches beyond
+// that cross the network again, which those of an ordinary topic should not.
+const (
+	responseBytes = record.MaxBuffered / 2
+	ordinaryRatio = 20
+)
+
 // ResponseDecompressor also limits the sum of a Fetch response's batches, all of which franz-go
 // decompresses at once. It serves one response, or a client that has it as a hook too.
-type ResponseDecompressor struct{ bytes atomic.Int64 }
+type ResponseDecompressor struct {
+	mu     sync.Mutex
+	excess int64 // the decompressed bytes beyond ordinaryRatio
+}
 
 // Decompress implements kgo.Decompressor. Beyond the limit it fails with ErrFetchAgain.
 func (d *ResponseDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if d.bytes.Load() >= record.MaxBuffered/2 {
+	if d.isExhausted() {
 		return nil, ErrFetchAgain
 	}
 	out, err := batchDecompressor{}.Decompress(src, codec)
-	d.bytes.Add(int64(len(out)))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.excess += int64(len(out))
 	return out, err
 }
 
-// OnBrokerRead implements kgo.HookBrokerRead.
-func (d *ResponseDecompressor) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+func (d *ResponseDecompressor) isExhausted() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.excess >= responseBytes
+}
+
+// OnBrokerRead implements kgo.HookBrokerRead. A small response takes nothing from another broker's large one.
+func (d *ResponseDecompressor) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, _ error) {
 	if key == kmsg.Fetch.Int16() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.excess = min(d.excess, -ordinaryRatio*int64(size))
+	}
+}
+
+// shareResponseBytes is twice the default max.poll.records of 1 MiB each. A share consumer stops there,
+// because fetching records again would use up their deliveries.
+const shareResponseBytes = 1 << 30
+
+var errShareResponse = fmt.Errorf("one response decompresses to more than %d bytes; lower max.poll.records", shareResponseBytes)
+
+// ShareDecompressor limits the batches of a share consumer and their sum. The client needs it as a hook too.
+type ShareDecompressor struct {
+	bytes   atomic.Int64
+	failure atomic.Pointer[error]
+}
+
+// Decompress implements kgo.Decompressor, and leaves its errors to Err. After a partition's first batch, franz-go
+// would drop the error and acknowledge all further records as gaps, which the group never gets again. An empty
+// result makes it release them.
+func (d *ShareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	var out []byte
+	err := errShareResponse
+	if d.bytes.Load() < shareResponseBytes {
+		out, err = batchDecompressor{}.Decompress(src, codec)
+	}
+	if errors.Is(err, kgo.ErrMaxDecompress) {
+		err = record.ErrTooLarge
+	}
+	if err != nil {
+		d.failure.CompareAndSwap(nil, &err)
+		out = nil
+	}
+	d.bytes.Add(int64(len(out)))
+	return out, nil
+}
+
+// Err returns the first failure of Decompress, or nil.
+func (d *ShareDecompressor) Err() error {
+	if err := d.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// OnBrokerRead implements kgo.HookBrokerRead.
+func (d *ShareDecompressor) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.ShareFetch.Int16() {
 		d.bytes.Store(0)
 	}
 }

@@ -52,6 +52,8 @@ const defaultShareGroup = "console-share-consumer"
 type shareJob struct {
 	consumeJob
 	ack kgo.AckStatus
+
+	decompressor admin.ShareDecompressor
 }
 
 func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
@@ -107,6 +109,7 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
 		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, j.settings.Long("max.poll.records")))), kgo.ShareMaxRecordsStrict())
 	}
+	opts = append(opts, kgo.WithDecompressor(&j.decompressor), kgo.WithHooks(&j.decompressor))
 	client, err := kgo.NewClient(append(opts, kgo.ConsumeTopics(j.topic), kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
@@ -135,9 +138,19 @@ func (j *shareJob) consume(ctx context.Context, s *command.Streams, client *kgo.
 			}
 			r.Ack(ack)
 		}
-		failure = cmp.Or(failure, err, unreadableBatch(fetches, false /* skipsTooLarge */))
+		failure = cmp.Or(failure, err, j.unreadable(fetches))
 	}
 	return failure
+}
+
+// unreadable is unreadableBatch with the cause that the decompressor has kept from franz-go.
+func (j *shareJob) unreadable(fetches kgo.Fetches) error {
+	for _, fe := range fetches.Errors() {
+		if cause := j.decompressor.Err(); cause != nil && decodeFailure.MatchString(fe.Err.Error()) {
+			return fmt.Errorf("cannot read a batch of %s-%d, and released the records from there on: %w", fe.Topic, fe.Partition, cause)
+		}
+	}
+	return unreadableBatch(fetches, false /* skipsTooLarge */)
 }
 
 // show prints a record and returns its acknowledgement. One that did not reach the output is released.

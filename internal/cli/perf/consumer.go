@@ -113,7 +113,10 @@ func (c *consumerRun) applyFlags() {
 }
 
 func (c *consumerRun) options() []kgo.Opt {
+	decompressor := new(admin.ResponseDecompressor)
 	opts := []kgo.Opt{
+		kgo.WithDecompressor(decompressor),
+		kgo.WithHooks(decompressor),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
 			c.joinMs.CompareAndSwap(0, time.Since(c.began).Milliseconds())
 		}),
@@ -133,11 +136,13 @@ func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
 		pollCtx, cancel := context.WithDeadline(ctx, last.Add(timeout))
 		fetches := client.PollRecords(pollCtx, int(min(total-now.records, c.Long("max.poll.records"))))
 		cancel()
-		if e, ok := errors.AsType[*kerr.Error](fetches.Err()); ok && !e.Retriable {
-			return e
-		}
-		if err := fetches.Err(); errors.Is(err, kgo.ErrMaxDecompress) {
-			return admin.ExplainTooLarge(err)
+		for _, fe := range fetches.Errors() {
+			if e, ok := errors.AsType[*kerr.Error](fe.Err); ok && !e.Retriable {
+				return e
+			}
+			if errors.Is(fe.Err, kgo.ErrMaxDecompress) {
+				return admin.ExplainTooLarge(fe.Err)
+			}
 		}
 		now.at, now.joinMs = time.Now(), c.joinMs.Load()
 		fetches.EachRecord(func(r *kgo.Record) {
