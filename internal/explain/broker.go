@@ -11,6 +11,22 @@ import (
 
 const sharedAddressCure = "give each broker its own address in advertised.listeners, and restart it"
 
+// sharedAddress describes an address of a broker that has none of its own, or returns "". The metadata does not
+// say which listener followers use, and brokers may share any other on purpose.
+func (l *Ledger) sharedAddress(id int32) (shared string) {
+	b := l.End.Cluster.Broker(id)
+	if b == nil {
+		return ""
+	}
+	for _, e := range b.Endpoints {
+		shared = l.End.Cluster.SharedAddress(id, e.Name)
+		if shared == "" {
+			break
+		}
+	}
+	return shared
+}
+
 // Broker explains a broker.
 func (l *Ledger) Broker(id int32) *Explanation {
 	x := &Explanation{}
@@ -41,7 +57,7 @@ func (l *Ledger) Broker(id int32) *Explanation {
 		}
 	}
 	x.State += fmt.Sprintf(" It has %d replicas, leads %d of them, and is out of sync in %d.", replicas, led, out)
-	if shared := l.End.Cluster.SharedAddress(id); shared != "" {
+	if shared := l.sharedAddress(id); shared != "" {
 		x.add(shared+", so clients and followers can reach the wrong one", sharedAddressCure)
 	} else if !b.Fenced && out > 0 {
 		x.add(fmt.Sprintf("it is out of sync in %d partitions: it is catching up, or its leaders found it slower than replica.lag.time.max.ms allows", out),

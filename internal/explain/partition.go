@@ -92,8 +92,8 @@ func (l *Ledger) missing(x *Explanation, topic string, p *image.Partition) (miss
 		case p.Leader < 0 && l.forgottenCandidates(topic, p) != nil: // see leaderless
 		case p.Leader < 0:
 			x.add(fmt.Sprintf("broker %d is running, but may lack committed records: it was not in the ISR when the last leader was lost", id), "")
-		case l.End.Cluster.SharedAddress(p.Leader) != "":
-			x.add(fmt.Sprintf("broker %d is running, but may not reach its leader: %s", id, l.End.Cluster.SharedAddress(p.Leader)), sharedAddressCure)
+		case l.sharedAddress(p.Leader) != "":
+			x.add(fmt.Sprintf("broker %d is running, but may not reach its leader: %s", id, l.sharedAddress(p.Leader)), sharedAddressCure)
 		default:
 			x.add(fmt.Sprintf("broker %d is running, but is not in sync: it is catching up, or broker %d found it slower than replica.lag.time.max.ms allows", id, p.Leader),
 				fmt.Sprintf("wait; if it does not catch up, check the disks and the log of broker %d, and the network to broker %d", id, p.Leader))
@@ -200,7 +200,7 @@ func (l *Ledger) reassignment(x *Explanation, topic string, p *image.Partition) 
 				cmp.Or(c.cure, "wait")+"; or cancel the reassignment")
 			continue
 		}
-		if shared := l.End.Cluster.SharedAddress(p.Leader); shared != "" {
+		if shared := l.sharedAddress(p.Leader); shared != "" {
 			x.add(fmt.Sprintf("the reassignment waits for broker %d, which may not reach its leader: %s", id, shared), sharedAddressCure)
 			continue
 		}

@@ -46,8 +46,10 @@ func (p *hazardPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ i
 	p.sawFirstImage = true
 }
 
+// checkAddresses looks only at the inter-broker listener. Brokers may share another one on purpose, such as
+// localhost for health checks.
 func (p *hazardPublisher) checkAddresses(img *image.Image) {
-	shared := img.Cluster.SharedAddress(p.n.cfg.NodeID)
+	shared := img.Cluster.SharedAddress(p.n.cfg.NodeID, p.n.cfg.InterBrokerListener)
 	if shared == "" {
 		p.n.conditions.Clear(condition.SharedAddress, condition.Subject{})
 		return
