@@ -130,3 +130,6 @@ func TestMemoryOfParkedRequests(t *testing.T) {
 
 // The requests are as large as a JoinGroup may be, which is near ottla.request.max.elements.
 func TestMemoryOfGeneratedRequests(t *testing.T) { checkCosts(t, 54_000) }
+
+// The largest of these queries are near the limit of OttlaInspect.
+func TestMemoryOfPrivateRequests(t *testing.T) { checkPrivateCosts(t, 10_000) }
