@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestConsoleProducerRetriesUntilTheRecordIsStored(t *testing.T) {
@@ -42,6 +44,16 @@ func TestConsoleProducerRetriesUntilTheRecordIsStored(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The 40 batches take twice the delivery timeout together.
+func TestConsoleProducerWaitsWhileItMakesProgress(t *testing.T) {
+	thorough.Only(t)
+	s := newShell(t)
+	s.cluster.Inject(ottlatest.Fault{API: "Produce", Delay: 100 * time.Millisecond})
+	lines := numberedLines(0, 40, 400)
+	s.run("console-producer --topic t --request-required-acks 1 --batch-size 512 --command-property delivery.timeout.ms=2000", lines, "")
+	s.reads("--from-beginning", lines)
 }
 
 func TestConsoleProducerNeedsNoRetryAfterAnIdleRestart(t *testing.T) {

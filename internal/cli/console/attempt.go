@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,12 +31,12 @@ type attempt struct {
 
 	mu         sync.Mutex
 	unassigned int
-	leaderless []*kgo.Record // only with acks=0
+	leaderless []*kgo.Record // without a reachable leader; only with acks=0
 	failed     map[*kgo.Record]error
 }
 
-// buffer hands a chunk to the client, and waits until each record has a partition. The client sends nothing
-// before flush, so no record can overtake a refused one.
+// buffer hands a chunk to the client, and waits until each record has a partition. The client starts sending
+// only at a flush, so that no record overtakes a refused one.
 func (s *sender) buffer(chunk []*kgo.Record) *attempt {
 	a := &attempt{assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
 	a.Context, a.cancel = context.WithCancelCause(context.Background())
@@ -60,31 +61,56 @@ func (s *sender) buffer(chunk []*kgo.Record) *attempt {
 			timeout = time.After(time.Second)
 			cause = errInterrupted
 		case <-timeout:
+			s.timedOut.metadata = cause
 			a.cancel(cause)
 		}
 	}
 }
 
-// flush sends an attempt's records until each is acknowledged or has failed.
+// flush sends an attempt's records until each is acknowledged or has failed. delivery.timeout.ms counts from
+// the last progress, so that a slow link loses nothing, however large the chunk is.
 func (s *sender) flush(a *attempt) {
 	defer a.cancel(nil)
 	flushed := make(chan error, 1)
 	go func() { flushed <- s.client.Flush(context.Background()) }()
 	notice := time.After(noticeDelay)
-	timeout := time.After(s.settings.Millis("delivery.timeout.ms"))
+	check := time.Tick(checkInterval)
+	waiting := s.client.BufferedProduceRecords()
+	lastProgress := time.Now()
 	for {
 		select {
 		case <-flushed:
 			return
 		case <-notice:
 			fmt.Fprintln(s.stderr, "still waiting for an acknowledgement, at most for delivery.timeout.ms; "+
-				"ottla topics --describe shows whether each partition has a leader and min.insync.replicas")
-		case <-timeout:
-			a.cancel(errDeliveryTimeout)
-			s.client.ForceMetadataRefresh() // without a leader, only that makes the client check the context
-			timeout = time.After(checkInterval)
+				"ottla topics --describe shows whether each partition has a leader and min.insync.replicas, "+
+				"and ottla explain problems whether a broker is at a limit")
+		case <-check:
+			if left := s.client.BufferedProduceRecords(); left < waiting && a.Err() == nil {
+				waiting = left
+				lastProgress = time.Now()
+			}
+			if time.Since(lastProgress) >= s.settings.Millis("delivery.timeout.ms") {
+				a.cancel(errDeliveryTimeout)
+				s.client.ForceMetadataRefresh() // without a leader, only that makes the client check the context
+			}
 		}
 	}
+}
+
+// takeBack empties a client with acks=0, and returns the records that no leader has got. The end of the
+// previous flush can have sent a few.
+func (s *sender) takeBack(a *attempt, chunk []*kgo.Record) []*kgo.Record {
+	defer a.cancel(nil)
+	if len(a.leaderless) == len(chunk) {
+		// No record is on its way to a leader. The call below alone would wait for a metadata
+		// request, which takes a second or more if no broker is up.
+		s.client.UnsafeAbortBufferedRecords()
+	}
+	_ = s.client.AbortBufferedRecords(context.Background()) // only its context can fail it
+	return slices.DeleteFunc(slices.Clone(chunk), func(r *kgo.Record) bool {
+		return a.failed[r] == nil && !slices.Contains(a.leaderless, r)
+	})
 }
 
 // OnProduceRecordPartitioned implements kgo.HookProduceRecordPartitioned.
@@ -93,7 +119,8 @@ func (s *sender) OnProduceRecordPartitioned(r *kgo.Record, broker int32) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.unacknowledged {
-		if _, _, err := s.client.PartitionLeader(r.Topic, r.Partition); broker < 0 || errors.Is(err, kerr.LeaderNotAvailable) {
+		_, _, err := s.client.PartitionLeader(r.Topic, r.Partition)
+		if broker < 0 || errors.Is(err, kerr.LeaderNotAvailable) || s.timedOut.unreachable[r.Partition] {
 			a.leaderless = append(a.leaderless, r)
 		}
 	}

@@ -240,7 +240,7 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 			}
 			chunk := []*kgo.Record{first}
 			if !sync {
-				chunk = fillChunk(ctx, chunk, input.records, sender.settings)
+				chunk = sender.fillChunk(ctx, chunk, input.records)
 			}
 			sender.send(chunk)
 			if sync && sender.lost > 0 {
@@ -257,15 +257,22 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 
 // fillChunk adds the records that arrive within linger.ms. Once they fill a batch, it waits only
 // briefly for more.
-func fillChunk(ctx context.Context, chunk []*kgo.Record, records <-chan *kgo.Record, settings *admin.Settings) []*kgo.Record {
-	const maxChunkBytes, fullBatchLinger = 8 << 20, 20 * time.Millisecond
-	limit := min(settings.Long("buffer.memory"), maxChunkBytes)
-	batchBytes := settings.Long("batch.size")
-	linger := time.NewTimer(max(settings.Millis("linger.ms"), time.Millisecond))
+//
+// After a delivery timeout, the next chunk will probably wait as long. So it takes a whole buffer.memory,
+// which is also what Java's producer gives up in each timeout.
+func (s *sender) fillChunk(ctx context.Context, chunk []*kgo.Record, records <-chan *kgo.Record) []*kgo.Record {
+	const maxChunkBytes, maxChunkRecords = 8 << 20, 1 << 18
+	limit := min(s.settings.Long("buffer.memory"), maxChunkBytes)
+	fullBatchLinger := 20 * time.Millisecond
+	if s.timedOut.delivery {
+		limit = s.settings.Long("buffer.memory")
+		fullBatchLinger = time.Second
+	}
+	linger := time.NewTimer(max(s.settings.Millis("linger.ms"), time.Millisecond))
 	defer linger.Stop()
 	hasFullBatch := false
-	for bytes := recordBytes(chunk...); bytes < limit; {
-		if bytes >= batchBytes && !hasFullBatch {
+	for bytes := recordBytes(chunk...); bytes < limit && len(chunk) < maxChunkRecords; {
+		if bytes >= s.batchBytes && !hasFullBatch {
 			hasFullBatch = true
 			linger.Reset(fullBatchLinger)
 		}

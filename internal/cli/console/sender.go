@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +34,15 @@ type sender struct {
 	total, lost int
 	// With acks=0, no response reports a batch that is too large, so each flush has at most batch.size.
 	unacknowledged bool
+	timedOut       timeouts // in the latest chunk
+}
+
+// timeouts is what a chunk has waited for in vain. With acks=0, a chunk takes hundreds of flushes, and the
+// later ones must not wait for the same thing again.
+type timeouts struct {
+	delivery    bool           // a record was lost after delivery.timeout.ms
+	unreachable map[int32]bool // the partitions for which a flush has timed out
+	metadata    error          // why the wait for the topic's metadata has ended
 }
 
 func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, interrupted <-chan struct{}) (*sender, error) {
@@ -89,6 +97,7 @@ func recordBytes(records ...*kgo.Record) (bytes int64) {
 // send returns when each record is acknowledged, or reported as lost.
 func (s *sender) send(chunk []*kgo.Record) {
 	s.total += len(chunk)
+	s.timedOut = timeouts{unreachable: map[int32]bool{}}
 	alwaysAllowed := min(s.batchLimit, s.settings.Long("max.request.size"), s.settings.Long("buffer.memory")) - admin.BatchOverheadBytes
 	allowed := make([]*kgo.Record, 0, len(chunk))
 	for _, r := range chunk {
@@ -118,6 +127,12 @@ func (s *sender) admitLarge(bytes int64) error {
 // deliver sends a chunk, and reports the lost records. A refused batch fails all later records of its partition
 // too, so deliver sends those again in halves, until it has isolated the batch or the record at fault.
 func (s *sender) deliver(chunk []*kgo.Record) {
+	if err := s.timedOut.metadata; err != nil {
+		for _, r := range chunk {
+			s.reportLost(r, err)
+		}
+		return
+	}
 	severalBatches := len(chunk) > 1 && recordBytes(chunk...)+int64(len(chunk))*recordOverheadBytes+admin.BatchOverheadBytes > s.batchBytes
 	if s.unacknowledged && severalBatches {
 		s.deliverHalves(chunk)
@@ -131,6 +146,9 @@ func (s *sender) deliver(chunk []*kgo.Record) {
 		case len(chunk) > 1 && (errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)),
 			severalBatches && errors.Is(err, kerr.InvalidRecord):
 			again = append(again, r)
+		case errors.Is(err, errDeliveryTimeout):
+			s.timedOut.unreachable[r.Partition] = true
+			s.reportLost(r, err)
 		default:
 			s.reportLost(r, err)
 		}
@@ -178,18 +196,18 @@ func (s *sender) try(chunk []*kgo.Record) map[*kgo.Record]error {
 			s.flush(a)
 			return a.failed
 		}
-		_ = s.client.AbortBufferedRecords(context.Background()) // only its context can fail it
-		a.cancel(nil)
+		chunk = s.takeBack(a, chunk)
+		s.client.ForceMetadataRefresh()
 		if time.Since(chunk[len(chunk)-1].Timestamp) > s.settings.Millis("delivery.timeout.ms") {
 			for _, r := range a.leaderless {
 				s.reportLost(r, errDeliveryTimeout)
 			}
-			chunk = slices.DeleteFunc(slices.Clone(chunk), func(r *kgo.Record) bool { return slices.Contains(a.leaderless, r) })
+			chunk = slices.DeleteFunc(chunk, func(r *kgo.Record) bool { return slices.Contains(a.leaderless, r) })
+			continue
 		}
 		if time.Since(began) > noticeDelay {
 			notice()
 		}
-		s.client.ForceMetadataRefresh()
 		time.Sleep(checkInterval)
 	}
 	return nil
@@ -197,5 +215,8 @@ func (s *sender) try(chunk []*kgo.Record) map[*kgo.Record]error {
 
 func (s *sender) reportLost(r *kgo.Record, err error) {
 	s.lost++
+	if errors.Is(err, errDeliveryTimeout) {
+		s.timedOut.delivery = true
+	}
 	fmt.Fprintf(s.stderr, "cannot produce to topic %s (key %s, value %s): %v\n", r.Topic, sizeOf(r.Key), sizeOf(r.Value), produceError(err))
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // outage is a sender whose topic has one replica. That has the record "stored", and is stopped.
@@ -107,6 +109,92 @@ func TestUnacknowledgedRecordsWithoutALeaderAreCounted(t *testing.T) {
 	o.send([]*kgo.Record{{Topic: "t", Timestamp: time.Now().Add(-o.settings.Millis("delivery.timeout.ms"))}})
 	if o.lost != 1 {
 		t.Errorf("%d records are lost, want 1", o.lost)
+	}
+}
+
+// newSingleNode is an outage that has yet to begin, and in which no broker will be left to report it.
+func newSingleNode(t *testing.T, acks string) outage {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1))
+	settings := admin.NewSettings(admin.ConsoleProducer, nil, map[string]string{"acks": acks, "retry.backoff.max.ms": "10"})
+	sender, err := newSender(settings, []string{c.BootstrapServers()}, io.Discard, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(sender.close)
+	return outage{t, sender, c, c.Brokers()[0], nil}
+}
+
+// repeated returns records that were read just now.
+func repeated(count, bytes int) (records []*kgo.Record) {
+	value := make([]byte, bytes)
+	for range count {
+		records = append(records, &kgo.Record{Topic: "t", Value: value, Timestamp: time.Now()})
+	}
+	return records
+}
+
+func TestChunkAfterATimeoutTakesTheWholeBuffer(t *testing.T) {
+	o := newSingleNode(t, "all")
+	o.write("stored")
+	o.leader.Kill()
+	o.settings.Set("delivery.timeout.ms", "1")
+	o.write("lost")
+	input := make(chan *kgo.Record, 40)
+	for _, r := range repeated(cap(input), 1<<20) {
+		input <- r
+	}
+	if got := len(o.fillChunk(t.Context(), repeated(1, 1<<20), input)); got != 32 {
+		t.Errorf("the chunk has %d MiB, want 32", got)
+	}
+}
+
+func TestRecordThatWasSentIsNotTakenBack(t *testing.T) {
+	o := newSingleNode(t, "0")
+	chunk := repeated(2, 1)
+	a := o.buffer(chunk)
+	o.flush(a)
+	a.leaderless = chunk[1:]
+	if got := o.takeBack(a, chunk); !slices.Equal(got, chunk[1:]) {
+		t.Errorf("%d records would be sent again, want only the one without a leader", len(got))
+	}
+}
+
+// expiries counts the records that have stayed in the client until a timeout.
+type expiries struct{ atomic.Int32 }
+
+func (e *expiries) OnProduceRecordUnbuffered(r *kgo.Record, _ error) {
+	if cause := context.Cause(r.Context); errors.Is(cause, errDeliveryTimeout) || errors.Is(cause, errNoMetadata) {
+		e.Add(1)
+	}
+}
+
+func TestUnacknowledgedChunkWaitsOnceForAStoppedCluster(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	for timeout, knowsTopic := range map[string]bool{"delivery.timeout.ms": true, "max.block.ms": false} {
+		t.Run(timeout, func(t *testing.T) {
+			o := newSingleNode(t, "0")
+			expired := new(expiries)
+			o.options = append(o.options, kgo.WithHooks(expired))
+			if err := o.connect(); err != nil {
+				t.Fatal(err)
+			}
+			if knowsTopic {
+				o.write("stored")
+			}
+			o.leader.Kill()
+			o.settings.Set(timeout, "1")
+			o.until("the client to notice", func() bool {
+				o.write("probe")
+				return o.lost > 0
+			})
+			expired.Store(0)
+			o.send(repeated(8, 10_000)) // one flush for each
+			if o.lost != 1+8 || expired.Load() != 1 {
+				t.Errorf("%d records are lost after %d timeouts, want 8 after 1", o.lost-1, expired.Load())
+			}
+		})
 	}
 }
 
