@@ -316,7 +316,7 @@ func (conn *connection) Closed(_ env.Conn, err error) {
 	switch {
 	case alreadyClosed || err == nil:
 	case errors.As(err, &frame):
-		conn.server.disconnects.log("invalid frame", conn, err)
+		conn.server.disconnects.log("invalid frame", conn, err, conn.server.limitOf(frame))
 	case errors.Is(err, admission.ErrStalledRequest):
 		conn.server.opts.MemoryAlarm.Refused("queued.max.request.bytes")
 		conn.server.disconnects.log("limit reached", conn, err)

@@ -52,3 +52,11 @@ func (l *disconnectLog) log(reason string, conn *connection, err error, details 
 	}
 	l.env.Logger().Warn("Closing connection", args...)
 }
+
+// limitOf names the setting that has limited a frame. A login has a lower limit than a request.
+func (s *Server) limitOf(frame *env.FrameError) slog.Attr {
+	if frame.Limit < s.opts.MaxRequest {
+		return slog.String("limit", "sasl.server.max.receive.size")
+	}
+	return slog.String("limit", "socket.request.max.bytes")
+}

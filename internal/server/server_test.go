@@ -321,6 +321,16 @@ func TestHostileInput(t *testing.T) {
 	}
 }
 
+func TestARequestThatIsTooLargeNamesItsLimit(t *testing.T) {
+	_, addr, _, log := testServer(t, Options{MaxRequest: 1 << 20})
+	log.take()
+	dial(t, addr).send([]byte{0, 0x10, 0, 1})
+	<-log.came
+	if got := log.take(); !strings.Contains(got, "limit=socket.request.max.bytes") {
+		t.Errorf("logged:\n%s", got)
+	}
+}
+
 // Many who send garbage leave nothing behind, and cannot fill the log.
 func TestManyHostileConnections(t *testing.T) {
 	began := time.Now() // the log's limit is per second
