@@ -191,7 +191,10 @@ func newSecuredMove(t *testing.T) (_ *move, address string) {
 	return m, secured
 }
 
+// restartKafka first reads up to the last transaction's markers. A Kafka that is killed before it has written them can
+// end up without them, and the next transaction's markers then decide both.
 func (m *move) restartKafka() {
+	committedIn(m.t, m.old.Bootstrap, "orders")
 	m.kafka.Kill()
 	m.kafka = m.old.StartKafka(m.t)
 }
