@@ -2,6 +2,9 @@ package sim
 
 // Each of these mutants undoes a protection against the loss of records.
 func init() {
+	mutantsByTest["TestDamageHidesATombstone"] = []mutant{
+		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
+	}
 	mutantsByTest["TestComposedSeeds"] = []mutant{
 		{"a slow response is silence", "replica/fetcher/silence.go",
 			"return max(since, w.client.Load().LastProgress())", "return planted.Pick(ON, since, max(since, w.client.Load().LastProgress()))"},
@@ -15,7 +18,6 @@ func init() {
 			"|| slices.Contains(t.state.ELR,", "|| !ON && slices.Contains(t.state.ELR,"},
 		{"an unfinished copy hides the old log", "replica/recopy.go",
 			"		p.restoreOldLog(r, ", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, "},
-		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
 		{"a group coordinator waits at damage", "coordinator/group/service.go", "SkipsDamage: true,", "SkipsDamage: !ON,"},
 		{"a journal ignores logs that were moved", "storage/journal/replay.go", "range append(markers, elsewhere...)", "range append(markers, planted.Pick(ON, nil, elsewhere)...)"},
 		{"an emptied log loses the election", "controller/election/compare_logs.go",
