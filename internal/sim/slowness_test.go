@@ -366,7 +366,8 @@ func (p slownessPlan) reachableRate(rate int) float64 {
 	if rate == 0 || p.bottleneck == clientQuota {
 		return float64(rate)
 	}
-	inFlight, roundTrips := float64(p.producers*p.producer.maxInFlight()*p.producer.batchBytes), 2*p.delay
+	const readAhead = 6 // the leader's maxProducesInFlight
+	inFlight, roundTrips := float64(p.producers*min(p.producer.maxInFlight(), readAhead)*p.producer.batchBytes), 2*p.delay
 	if !p.streaming {
 		roundTrips *= 3
 	}
