@@ -249,6 +249,8 @@ func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 		case isEmptied && t.marker.BaseOffset() == t.next:
 			t.Epoch = t.marker.ProducerEpoch()
 			items = append(items, restored{offset: t.next, abort: &t.Producer, isMissed: true})
+		case t.marker != nil && t.marker.BaseOffset() == t.next && !t.commits: // this abort serves, and others may need the gap
+			items = append(items, restored{offset: t.next, marker: t.marker})
 		case !t.survives && precedes(gaps):
 			items, gaps = append(items, restored{offset: gaps[0], abort: &t.Producer, isMissed: true}), gaps[1:]
 		case !t.survives && precedes(a.gaps), isEmptied:
