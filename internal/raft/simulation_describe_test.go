@@ -2,13 +2,14 @@ package raft
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// describeFrame names a request for the trace of a single seed. Responses start with a small
-// correlation id that matches no API key here, so they stay undecoded.
+// describeFrame names a request for the trace of a single seed. A response with a large
+// correlation id can pass for a request, except for the client id.
 func describeFrame(frame []byte) string {
 	const other = "answer"
 	if len(frame) < 8 || frame[0] != 0 || frame[1] == 0 {
@@ -18,6 +19,9 @@ func describeFrame(frame []byte) string {
 	req := protocol.NewRequest(key)
 	h, d := protocol.NewRequestHeader(), wire.NewDecoder(append([]byte(nil), frame...))
 	if req == nil || h.Decode(d, protocol.RequestHeaderVersion(key, version)) != nil || req.Decode(d, version) != nil {
+		return other
+	}
+	if h.ClientId == nil || !strings.HasPrefix(*h.ClientId, "raft-client-") {
 		return other
 	}
 	switch r := req.(type) {

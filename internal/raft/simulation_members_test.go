@@ -170,9 +170,9 @@ func (s *simulation) upgrade() {
 }
 
 // move changes a stopped machine's endpoint. It is unreachable until it has told the leader, so
-// only one moves at a time, and only if the others are a majority.
+// only one moves at a time, and only if the others are a majority. A pending removal could end that.
 func (s *simulation) move(p *peer) {
-	if !s.dynamic() || s.moved != nil || s.wiped != nil || !p.cfg.Voter || !s.allSetsHave(3) {
+	if !s.dynamic() || s.moved != nil || s.wiped != nil || !p.cfg.Voter || !s.allSetsHave(3) || s.changing() {
 		return
 	}
 	s.world.Count("voter listens elsewhere")
