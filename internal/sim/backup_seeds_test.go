@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -126,16 +127,24 @@ func (s *backupSeed) look() {
 	for len(s.ackedMs) < len(s.ledger.acknowledged) {
 		s.ackedMs = append(s.ackedMs, s.nowMs())
 	}
-	for _, topic := range []string{plainTopic, tableTopic} {
-		m, p, err := leaderReplica(s.src, topic, 0)
-		if err != nil || p.Log() == nil || !m.machine.Alive() {
-			continue
+	for _, m := range s.src.Brokers() {
+		if m.machine.Alive() && m.node != nil && m.node.Replicas() != nil { // one that is shutting down can still lead
+			s.lookAt(m, plainTopic)
+			s.lookAt(m, tableTopic)
 		}
-		h := s.history(p.Log().TopicID())
-		if entries, next, err := entriesOf(p.Log(), h.next); err == nil && next > h.next {
-			h.entries, h.next = append(h.entries, entries...), next
-			h.seenMs = append(h.seenMs, slices.Repeat([]int64{s.nowMs()}, len(entries))...)
-		}
+	}
+}
+
+// lookAt adds a replica's new committed records to their history, before its cleaner removes them.
+func (s *backupSeed) lookAt(m *Member, topic string) {
+	p, err := m.node.Replicas().Partition(replica.TopicPartition{Topic: topic})
+	if err != nil || p.Log() == nil {
+		return
+	}
+	h := s.history(p.Log().TopicID())
+	if entries, next, err := entriesOf(p.Log(), h.next); err == nil && next > h.next {
+		h.entries, h.next = append(h.entries, entries...), next
+		h.seenMs = append(h.seenMs, slices.Repeat([]int64{s.nowMs()}, len(entries))...)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path"
 	"slices"
 	"strings"
@@ -43,6 +44,9 @@ type partitionLedger struct {
 	// deletedInEpoch.
 	mayBeDeletedTo, deletedTo int64
 	deletedInEpoch            int32
+	// lastLeader is the latest leader without the deleted records, and lastLeaderEnd the end of its log.
+	lastLeader    *Member
+	lastLeaderEnd int64
 
 	harmed map[*Member]bool // by damage or the loss of a disk
 	// flushedTo has an entry for each damaged replica: the name of the first segment that a recovery may cut.
@@ -167,6 +171,23 @@ func (r *composedRun) excuseDestroyed() {
 	}
 }
 
+// excuseUndeleted takes the controller's warning that an election has brought deleted records back. That is
+// the price of the most complete log only if the last leader has really lost records.
+func (r *composedRun) excuseUndeleted(line slog.Record) {
+	if !strings.HasPrefix(line.Message, "Elected replicas that still have deleted records") {
+		return
+	}
+	for _, l := range r.ledgers {
+		if l.lastLeader == nil || l.lastLeader.node == nil || l.lastLeader.node.Logs() == nil || !strings.Contains(fmt.Sprint(attrsOf(line)), l.String()) {
+			continue
+		}
+		if log := l.lastLeader.node.Logs().Log(l.name()); log != nil && log.EndOffset() < l.lastLeaderEnd {
+			r.Count("excused deletion")
+			l.deletedTo = 0
+		}
+	}
+}
+
 // checkRunning makes the checks that hold at every moment.
 func (r *composedRun) checkRunning() {
 	if r.watch != nil {
@@ -174,7 +195,12 @@ func (r *composedRun) checkRunning() {
 	}
 	r.checkFailedDirectories()
 	for _, l := range r.ledgers {
-		if p := r.leaderReplica(l); p != nil && p.State().LeaderEpoch > l.deletedInEpoch && p.Log().StartOffset() < l.deletedTo {
+		switch p := r.leaderReplica(l); {
+		case p == nil || l.deletedTo == 0:
+		case p.Log().StartOffset() >= l.deletedTo:
+			l.lastLeader = r.broker(p.State().Leader)
+			l.lastLeaderEnd = p.Log().EndOffset()
+		case p.State().LeaderEpoch > l.deletedInEpoch:
 			r.fail(fmt.Errorf("invariant 16: %s was deleted up to %d, but starts at %d on its leader %d",
 				l, l.deletedTo, p.Log().StartOffset(), p.State().Leader))
 		}

@@ -326,6 +326,7 @@ func (r *composedRun) pauseBetweenFaults() {
 func (r *composedRun) onLog(line slog.Record) {
 	r.logLines++
 	r.checkStartOver(line)
+	r.excuseUndeleted(line)
 	if line.Level >= slog.LevelWarn {
 		r.warnings++
 	}

@@ -35,7 +35,8 @@
 //
 //  15. An acknowledged record survives as long as a replica has an intact copy. With acks=1, it may
 //     also be lost by a leader change that Kafka would make too, but not without a warning.
-//  16. An acknowledged deletion never returns, unless a broker's disks are lost.
+//  16. An acknowledged deletion never returns, unless a broker's disks are lost, or its leader loses
+//     records and the controller warns of the election.
 //  17. After the faults, every partition and coordinator serves again, and every condition clears
 //     unless data is really gone.
 //  18. While every node and link works, however slowly, no broker is demoted, and moving a partition's

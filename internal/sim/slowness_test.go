@@ -306,7 +306,7 @@ func (r *slownessRun) play() error {
 			}
 			r.alone.tick(r.streamRun)
 			r.quiet.tick(r.streamRun)
-			if r.RunUntil(time.Second, func() bool { return p.producers == 1 && r.hasShrunk() }) {
+			if r.RunUntil(time.Second, func() bool { return p.producers == 1 && r.hasShrunk() && !r.hasTimedOutBehindCopy() }) {
 				return fmt.Errorf("one producer has pushed a follower out of the ISR after %s", (r.Now() - began).Round(time.Second))
 			}
 		}
@@ -324,6 +324,17 @@ func (r *slownessRun) hasShrunk() bool {
 		s := p.State()
 		return len(s.ISR) < len(s.Replicas)-len(s.Adding)
 	})
+}
+
+// hasTimedOutBehindCopy reports whether the only producer has had a timeout that Fetch cannot avoid. A write waits for
+// the response in progress and for its own, each with 1 MiB of the copy. Its retries then no longer wait for the follower.
+func (r *slownessRun) hasTimedOutBehindCopy() bool {
+	p := &r.plan
+	if p.streaming || p.bottleneck != slowLink && p.bottleneck != throttle {
+		return false
+	}
+	wait := time.Duration(2<<20+p.producer.batchBytes) * time.Second / time.Duration(slices.Min(p.rates))
+	return wait > p.producer.timeout && r.producers[0].firstProblem != ""
 }
 
 // finish lets the producers end without the bottleneck, and checks their records.
