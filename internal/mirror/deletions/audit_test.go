@@ -87,6 +87,7 @@ func TestRestoration(t *testing.T) {
 		"a marker that expires later":     {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 1:*b=1 2:commit 4:c=1", later: "4:c=1", want: "2:commit 4:c=1"},
 		"a deletion after a commit":       {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 2:commit 4:c=1", want: "2:commit 3:b 4:c=1"},
 		"an abort that needs no gap":      {local: "0:a=1 1:*b=1", isOpen: true, source: "3:abort 4:c=1", want: "2:a 3:abort 4:c=1"},
+		"a later transaction's commit":    {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 3:commit", want: "2:abort 3:commit"},
 		"more lost keys than gaps":        {local: "0:a=1 1:b=1", source: "3:c=1", err: errTooFewGaps},
 		"no topic id and no common key":   {local: "0:a=1", source: "2:c=1", lacksTopicID: true, err: errUnproven},
 		"no topic id but a common key":    {local: "0:a=1 1:b=1", source: "1:b=1 3:c=1", lacksTopicID: true, want: "2:a 3:c=1"},
