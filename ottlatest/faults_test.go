@@ -109,7 +109,9 @@ func TestBubbleEndTxnIsAppliedOnlyIfItsResponseIsLost(t *testing.T) {
 			client := connect(t, c, versions, kgo.TransactionalID(value))
 			must(t, client.BeginTransaction())
 			produce(t, client, value)
-			return client.EndTransaction(t.Context(), kgo.TryCommit)
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the client retries until it has a response
+			defer cancel()
+			return client.EndTransaction(ctx, kgo.TryCommit)
 		}
 		if commit("lost", ottlatest.Fault{API: "EndTxn", LoseResponse: true}) == nil {
 			t.Error("the client got a response")

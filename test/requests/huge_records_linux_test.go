@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 	"github.com/ottla-io/ottla/test/thorough"
@@ -73,20 +72,9 @@ func TestToolsGoOnBesideHugeRecords(t *testing.T) {
 
 func TestAShareConsumerDiscardsNothingBehindAHugeRecord(t *testing.T) {
 	t.Parallel()
-	onlyOurs(t)
-	n := start(t, "share.coordinator.state.topic.num.partitions=1", "group.share.min.heartbeat.interval.ms=100", "group.share.heartbeat.interval.ms=100")
-	n.create("t", 1)
-	const ofGroup = 32
-	is(t, "error of the group's setting", n.put(ofGroup, "g", "share.auto.offset.reset=earliest"), 0)
+	n := startWithShareGroup(t, nil)
 	for _, b := range [][]byte{batch(1), hugeBatch(t, 129), batch(1)} {
 		is(t, "error of Produce", n.produce("t", 0, b).ErrorCode, 0)
 	}
-	args := strings.Fields("console-share-consumer --topic t --group g --timeout-ms 30000 --bootstrap-server " + n.Bootstrap)
-	out, err := exec.CommandContext(t.Context(), servertest.Binary(t), args...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), record.ErrTooLarge.Error()) {
-		t.Errorf("the consumer ends with %v:\n%s", err, out)
-	}
-	req := &protocol.DescribeShareGroupOffsetsRequest{Groups: []protocol.DescribeShareGroupOffsetsRequestGroup{{GroupId: "g"}}}
-	resp := ask[*protocol.DescribeShareGroupOffsetsResponse](n.dial(), 1, req)
-	is(t, "records that the group still gets", resp.Groups[0].Topics[0].Partitions[0].Lag, 2)
+	is(t, "records that the group still gets", checkShareConsumer(t, n, "", 1, record.ErrTooLarge.Error()), 2)
 }

@@ -242,6 +242,8 @@ func (a *Client) askSeeds(ctx context.Context, call string, req kmsg.Request) (k
 				return nil, fmt.Errorf("%w The listener at %s takes no SASL login; check security.protocol in the client's properties", err, a.Seeds[i])
 			case Rejected(err):
 				return nil, err
+			case strings.Contains(err.Error(), "too long to encode"): // franz-go does not export that error
+				return nil, err
 			case errors.Is(err, kerr.UnsupportedVersion) || unsupported(err):
 				return nil, kerr.UnsupportedVersion
 			case a.lacksAPI(ctx, i, req.Key()):

@@ -47,15 +47,31 @@ const (
 )
 
 // ResponseDecompressor also limits the sum of a Fetch response's batches, all of which franz-go
-// decompresses at once. It serves one response, or a client that has it as a hook too.
+// decompresses at once. It serves one response, or a client through ResponseLimit.
 type ResponseDecompressor struct {
 	mu     sync.Mutex
 	excess int64 // the decompressed bytes beyond ordinaryRatio
+
+	isCutShort atomic.Bool // it has returned ErrFetchAgain since the client's last backoff
+}
+
+// ResponseLimit returns the options that give a consumer a ResponseDecompressor. They must follow those of Options.
+// franz-go backs off after any error of a partition, which ErrFetchAgain does not need.
+func (s *Settings) ResponseLimit() []kgo.Opt {
+	d := new(ResponseDecompressor)
+	backoff := s.backoff()
+	return []kgo.Opt{kgo.WithDecompressor(d), kgo.WithHooks(d), kgo.RetryBackoffFn(func(tries int) time.Duration {
+		if d.isCutShort.Swap(false) {
+			return 0
+		}
+		return backoff(tries)
+	})}
 }
 
 // Decompress implements kgo.Decompressor. Beyond the limit it fails with ErrFetchAgain.
 func (d *ResponseDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if d.isExhausted() {
+		d.isCutShort.Store(true)
 		return nil, ErrFetchAgain
 	}
 	out, err := batchDecompressor{}.Decompress(src, codec)
@@ -93,8 +109,8 @@ type ShareDecompressor struct {
 }
 
 // Decompress implements kgo.Decompressor, and leaves its errors to Err. After a partition's first batch, franz-go
-// would drop the error and acknowledge all further records as gaps, which the group never gets again. An empty
-// result makes it release them.
+// would drop the error and acknowledge all further records as gaps, which the group never gets again. A result
+// that it cannot decode makes it release them.
 func (d *ShareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	var out []byte
 	err := errShareResponse
@@ -106,10 +122,29 @@ func (d *ShareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecTyp
 	}
 	if err != nil {
 		d.failure.CompareAndSwap(nil, &err)
-		out = nil
+		out = undecodable(src, codec)
 	}
 	d.bytes.Add(int64(len(out)))
 	return out, nil
+}
+
+// undecodable returns contents that are invalid for the format of src: none for a batch, and a message of length 0
+// for a wrapper of format 0 or 1, which may be empty. Only a wrapper's contents begin with a zero, that of an offset.
+func undecodable(src []byte, codec kgo.CompressionCodecType) []byte {
+	if codec == kgo.CodecZstd { // the old formats do not have it
+		return nil
+	}
+	if codec == kgo.CodecLz4 {
+		src = record.StandardLZ4(src)
+	}
+	d := record.GetDecompressor()
+	defer d.Release()
+	d.SetLimit(1)
+	firstChunk, _ := d.Decompress(nil, src, record.Compression(codec))
+	if len(firstChunk) > 0 && firstChunk[0] == 0 {
+		return make([]byte, record.BatchHeaderSize)
+	}
+	return nil
 }
 
 // Err returns the first failure of Decompress, or nil.

@@ -110,9 +110,14 @@ func (s *Settings) validate() error {
 
 func clamp[T cmp.Ordered](value, lowest, highest T) T { return min(max(value, lowest), highest) }
 
+// backoff returns the wait before each retry.
+func (s *Settings) backoff() func(tries int) time.Duration {
+	longest := s.Millis("retry.backoff.max.ms")
+	first := min(s.Millis("retry.backoff.ms"), longest)
+	return func(tries int) time.Duration { return min(first<<clamp(tries-1, 0, 20), longest) }
+}
+
 func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
-	backoff := s.Millis("retry.backoff.ms")
-	maxBackoff := s.Millis("retry.backoff.max.ms")
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.ClientID(cmp.Or(s.String("client.id"), "ottla")),
@@ -122,9 +127,7 @@ func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
 		kgo.ConnIdleTimeout(s.Millis("connections.max.idle.ms")),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.MetadataMaxAge(s.Millis("metadata.max.age.ms")),
-		kgo.RetryBackoffFn(func(tries int) time.Duration {
-			return min(min(backoff, maxBackoff)<<clamp(tries-1, 0, 20), maxBackoff)
-		}),
+		kgo.RetryBackoffFn(s.backoff()),
 	}
 	// franz-go adds this to a request's own timeout. Its default of 10 s stays, because it also
 	// bounds the handshake with a frozen node.

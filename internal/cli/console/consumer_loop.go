@@ -26,8 +26,8 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 	if j.partition < 0 && !j.inGroup() && j.settings.Is("auto.offset.reset", "none") {
 		return stopped(s, admin.ErrNoOffset)
 	}
-	decompressor := new(admin.ResponseDecompressor)
-	client, err := kgo.NewClient(append(opts, kgo.WithDecompressor(decompressor), kgo.WithHooks(decompressor, admin.NewOutage(s.Err)))...)
+	opts = append(opts, j.settings.ResponseLimit()...)
+	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
 	}

@@ -118,6 +118,9 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 		err = j.consume(cmd.Context(), s, client)
 	}
 	client.Close() // sends the last acknowledgements
+	if err == nil {
+		j.warnOfSkipped(s)
+	}
 	fmt.Fprintf(s.Err, "Processed a total of %d messages\n", j.count)
 	if command.Given(cmd, "enable-systest-events") {
 		fmt.Fprintln(s.Out, "shutdown_complete")
@@ -139,6 +142,9 @@ func (j *shareJob) consume(ctx context.Context, s *command.Streams, client *kgo.
 			r.Ack(ack)
 		}
 		failure = cmp.Or(failure, err, j.unreadable(fetches))
+		if failure == nil {
+			j.warnOfSkipped(s)
+		}
 	}
 	return failure
 }
@@ -151,6 +157,14 @@ func (j *shareJob) unreadable(fetches kgo.Fetches) error {
 		}
 	}
 	return unreadableBatch(fetches, false /* skipsTooLarge */)
+}
+
+// warnOfSkipped names a failure that no poll has shown. Its batch was fetched after the last poll, or is a wrapper of
+// format 0 or 1 with no readable byte, which franz-go skips.
+func (j *shareJob) warnOfSkipped(s *command.Streams) {
+	if cause := j.decompressor.Err(); cause != nil {
+		j.tell(s, fmt.Sprintf("Warning: cannot read a batch of topic %s, and the group may have skipped it: %v", j.topic, cause))
+	}
 }
 
 // show prints a record and returns its acknowledgement. One that did not reach the output is released.

@@ -113,14 +113,9 @@ func (c *consumerRun) applyFlags() {
 }
 
 func (c *consumerRun) options() []kgo.Opt {
-	decompressor := new(admin.ResponseDecompressor)
-	opts := []kgo.Opt{
-		kgo.WithDecompressor(decompressor),
-		kgo.WithHooks(decompressor),
-		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
-			c.joinMs.CompareAndSwap(0, time.Since(c.began).Milliseconds())
-		}),
-	}
+	opts := append(c.ResponseLimit(), kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+		c.joinMs.CompareAndSwap(0, time.Since(c.began).Milliseconds())
+	}))
 	if command.Given(c.cmd, "include") {
 		return append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics("^(?:"+command.Text(c.cmd, "include")+")$"))
 	}

@@ -144,11 +144,21 @@ func (p *producerRun) produce(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
+// commitTimeout is Java's default of max.block.ms. franz-go alone would retry a commit for ever.
+const commitTimeout = time.Minute
+
+var errCommitTimeout = fmt.Errorf("no coordinator confirmed the last transaction's commit within %v; ottla transactions list shows its state", commitTimeout)
+
 func (p *producerRun) commit(ctx context.Context) error {
 	if err := p.client.Flush(ctx); err != nil || ctx.Err() != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	return p.client.EndTransaction(ctx, kgo.TryCommit)
+	ctx, cancel := context.WithTimeoutCause(ctx, commitTimeout, errCommitTimeout)
+	defer cancel()
+	if err := p.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
 }
 
 // pace waits until so many records are due. A negative rate never waits, and 0 waits for good.
