@@ -54,6 +54,8 @@ type openTransaction struct {
 	next     int64        // the offset of its producer's next batch at the source, or -1
 	marker   record.Batch // its producer's next marker at the source, which may be empty, or nil
 	commits  bool
+	// hasEnded is set if that next batch has records of a later epoch, so that a marker must have preceded it.
+	hasEnded bool
 }
 
 // Audit compares the keys of a local log with those of its source. The caller gives it all local batches, calls
@@ -182,6 +184,7 @@ func (a *Audit) readSource(b record.Batch) error {
 	default:
 		if t.next < 0 {
 			t.next = b.BaseOffset()
+			t.hasEnded = !b.IsControl() && b.ProducerEpoch() > t.Epoch
 		}
 		if b.IsControl() {
 			t.marker, t.commits = bytes.Clone(b), commits
@@ -238,11 +241,13 @@ func (a *Audit) Plan(sourceStart int64, hasTopicID bool, timestamp int64) (Resto
 // longer has was aborted, or all of them have been superseded. An abort gives the right table in both cases. It must
 // precede the producer's next batch.
 func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
-	gaps = a.gaps
 	// -1, for no next batch, comes last.
-	for _, t := range slices.SortedFunc(maps.Values(a.open), func(x, y *openTransaction) int {
+	open := slices.SortedFunc(maps.Values(a.open), func(x, y *openTransaction) int {
 		return cmp.Or(cmp.Compare(uint64(x.next), uint64(y.next)), cmp.Compare(x.ID, y.ID))
-	}) {
+	})
+	items, open, unexplained := abortEnded(open, a.gaps)
+	gaps = unexplained
+	for _, t := range open {
 		precedes := func(gaps []int64) bool { return len(gaps) > 0 && (t.next < 0 || gaps[0] < t.next) }
 		isEmptied := t.marker != nil && t.marker.Count() == 0
 		switch {
@@ -253,7 +258,7 @@ func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 			items = append(items, restored{offset: t.next, marker: t.marker})
 		case !t.survives && precedes(gaps):
 			items, gaps = append(items, restored{offset: gaps[0], abort: &t.Producer, isMissed: true}), gaps[1:]
-		case !t.survives && precedes(a.gaps), isEmptied:
+		case !t.survives && precedes(unexplained), !t.survives && t.hasEnded && precedes(a.gaps), isEmptied:
 			return nil, nil, errTooFewGaps
 		case t.marker != nil: // it may expire before it is copied
 			items = append(items, restored{offset: t.marker.BaseOffset(), marker: t.marker})
@@ -265,6 +270,22 @@ func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 		}
 	}
 	return items, gaps, nil
+}
+
+// abortEnded gives each transaction that has certainly lost its marker the last gap that can take one. It returns the
+// other transactions and gaps. If none of those gaps precedes a producer's next batch, that batch belongs to its open transaction.
+func abortEnded(open []*openTransaction, gaps []int64) (items []restored, others []*openTransaction, unexplained []int64) {
+	unexplained = slices.Clone(gaps)
+	for _, t := range open {
+		preceding, _ := slices.BinarySearch(unexplained, t.next)
+		if t.survives || !t.hasEnded || preceding == 0 {
+			others = append(others, t)
+			continue
+		}
+		items = append(items, restored{offset: unexplained[preceding-1], abort: &t.Producer, isMissed: true})
+		unexplained = slices.Delete(unexplained, preceding-1, preceding)
+	}
+	return items, others, unexplained
 }
 
 // eachBatch walks whole batches.

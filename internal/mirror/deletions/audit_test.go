@@ -16,6 +16,7 @@ const producerID = 7
 
 // build makes a batch of each word, which is OFFSET:CONTENT. The content is "commit", "abort", or records with commas
 // between them: "k=v", the tombstone "k", or nothing for a hole. A "*" before it marks a transactional batch.
+// "@EPOCH" at its end makes it one of a second producer.
 func build(t *testing.T, log string, from int64) (batches []byte, end int64) {
 	for word := range strings.FieldsSeq(log) {
 		number, content, _ := strings.Cut(word, ":")
@@ -25,6 +26,10 @@ func build(t *testing.T, log string, from int64) (batches []byte, end int64) {
 		if isTransactional {
 			b.SetProducer(producerID, 0, 0)
 			b.SetTransactional()
+		}
+		content, epoch, isSecond := strings.Cut(content, "@")
+		if isSecond {
+			b.SetProducer(producerID+1, int16(epoch[0]-'0'), 0)
 		}
 		for i, text := range strings.Split(content, ",") {
 			switch key, value, hasValue := strings.Cut(text, "="); {
@@ -88,6 +93,9 @@ func TestRestoration(t *testing.T) {
 		"a deletion after a commit":       {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 2:commit 4:c=1", want: "2:commit 3:b 4:c=1"},
 		"an abort that needs no gap":      {local: "0:a=1 1:*b=1", isOpen: true, source: "3:abort 4:c=1", want: "2:a 3:abort 4:c=1"},
 		"a later transaction's commit":    {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 3:commit", want: "2:abort 3:commit"},
+		"a gap that an epoch explains":    {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 4:*a=2@1 5:commit", want: "2:abort 3:b=2 4:a=2 5:commit"},
+		"a later gap for a later epoch":   {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 5:*a=2@1", want: "2:abort 3:b=2 4:abort 5:a=2"},
+		"one gap for two transactions":    {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 4:*a=2@0 5:commit", err: errTooFewGaps},
 		"more lost keys than gaps":        {local: "0:a=1 1:b=1", source: "3:c=1", err: errTooFewGaps},
 		"no topic id and no common key":   {local: "0:a=1", source: "2:c=1", lacksTopicID: true, err: errUnproven},
 		"no topic id but a common key":    {local: "0:a=1 1:b=1", source: "1:b=1 3:c=1", lacksTopicID: true, want: "2:a 3:c=1"},
@@ -98,6 +106,9 @@ func TestRestoration(t *testing.T) {
 			var open []replica.Producer
 			if test.isOpen {
 				open = []replica.Producer{{ID: producerID, TxnStart: 1}}
+			}
+			if strings.Contains(test.local, "@") {
+				open = append(open, replica.Producer{ID: producerID + 1})
 			}
 			a := NewAudit(end)
 			_, localErr := a.ReadLocal(local)
