@@ -56,7 +56,8 @@ type ResponseDecompressor struct {
 }
 
 // ResponseLimit returns the options that give a consumer a ResponseDecompressor. They must follow those of Options.
-// franz-go backs off after any error of a partition, which ErrFetchAgain does not need.
+// franz-go backs off after any error of a partition, which ErrFetchAgain does not need. A retry at another
+// broker can take that exemption, which costs one backoff.
 func (s *Settings) ResponseLimit() []kgo.Opt {
 	d := new(ResponseDecompressor)
 	backoff := s.backoff()
@@ -129,7 +130,7 @@ func (d *ShareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecTyp
 }
 
 // undecodable returns contents that are invalid for the format of src: none for a batch, and a message of length 0
-// for a wrapper of format 0 or 1, which may be empty. Only a wrapper's contents begin with a zero, that of an offset.
+// for a wrapper of format 0 or 1, which may be empty. A wrapper's contents begin with the zero of an offset, and a valid batch's never do.
 func undecodable(src []byte, codec kgo.CompressionCodecType) []byte {
 	if codec == kgo.CodecZstd { // the old formats do not have it
 		return nil

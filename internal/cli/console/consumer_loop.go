@@ -17,6 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
+const maxTopicBytes = 249
+
 // run connects, prints records, and then commits and leaves the group.
 func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt) error {
 	defer func() { fmt.Fprintf(s.Err, "Processed a total of %d messages\n", j.count) }()
@@ -25,6 +27,9 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 	}
 	if j.partition < 0 && !j.inGroup() && j.settings.Is("auto.offset.reset", "none") {
 		return stopped(s, admin.ErrNoOffset)
+	}
+	if len(j.topic) > maxTopicBytes { // franz-go would refuse it with another exit code than Kafka's
+		return stopped(s, produceError(kerr.InvalidTopicException))
 	}
 	opts = append(opts, j.settings.ResponseLimit()...)
 	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
