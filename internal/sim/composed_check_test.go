@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,6 +48,7 @@ type partitionLedger struct {
 	// lastLeader is the latest leader without the deleted records, and lastLeaderEnd the end of its log.
 	lastLeader    *Member
 	lastLeaderEnd int64
+	warnedTo      int64 // the offset below which the controller has asked for the deletion to be repeated
 
 	harmed map[*Member]bool // by damage or the loss of a disk
 	// flushedTo has an entry for each damaged replica: the name of the first segment that a recovery may cut.
@@ -171,19 +173,23 @@ func (r *composedRun) excuseDestroyed() {
 	}
 }
 
-// excuseUndeleted takes the controller's warning that an election has brought deleted records back. That is
+// noteUndeleted takes the controller's warning that an election has brought deleted records back. That is
 // the price of the most complete log only if the last leader has really lost records.
-func (r *composedRun) excuseUndeleted(line slog.Record) {
+func (r *composedRun) noteUndeleted(line slog.Record) {
 	if !strings.HasPrefix(line.Message, "Elected replicas that still have deleted records") {
 		return
 	}
+	lists := map[string][]string{}
+	for _, attr := range attrsOf(line) {
+		lists[attr.Key] = strings.Split(strings.Trim(attr.Value.String(), "[]"), ",")
+	}
 	for _, l := range r.ledgers {
-		if l.lastLeader == nil || l.lastLeader.node == nil || l.lastLeader.node.Logs() == nil || !strings.Contains(fmt.Sprint(attrsOf(line)), l.String()) {
+		i := slices.Index(lists["partitions"], l.String())
+		if i < 0 || l.lastLeader == nil || l.lastLeader.node == nil || l.lastLeader.node.Logs() == nil {
 			continue
 		}
 		if log := l.lastLeader.node.Logs().Log(l.name()); log != nil && log.EndOffset() < l.lastLeaderEnd {
-			r.Count("excused deletion")
-			l.deletedTo = 0
+			l.warnedTo, _ = strconv.ParseInt(lists["offsets"][i], 10, 64)
 		}
 	}
 }
@@ -200,6 +206,10 @@ func (r *composedRun) checkRunning() {
 		case p.Log().StartOffset() >= l.deletedTo:
 			l.lastLeader = r.broker(p.State().Leader)
 			l.lastLeaderEnd = p.Log().EndOffset()
+		case l.warnedTo > 0 && l.warnedTo >= min(l.deletedTo, p.Log().EndOffset()):
+			r.Count("excused deletion")
+			l.deletedTo = p.Log().StartOffset()
+			l.warnedTo = 0
 		case p.State().LeaderEpoch > l.deletedInEpoch:
 			r.fail(fmt.Errorf("invariant 16: %s was deleted up to %d, but starts at %d on its leader %d",
 				l, l.deletedTo, p.Log().StartOffset(), p.State().Leader))

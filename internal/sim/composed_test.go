@@ -326,7 +326,7 @@ func (r *composedRun) pauseBetweenFaults() {
 func (r *composedRun) onLog(line slog.Record) {
 	r.logLines++
 	r.checkStartOver(line)
-	r.excuseUndeleted(line)
+	r.noteUndeleted(line)
 	if line.Level >= slog.LevelWarn {
 		r.warnings++
 	}

@@ -291,6 +291,7 @@ func (r *slownessRun) play() error {
 	}
 	before := r.moved()
 	began, capacity, moves := r.Now(), 0.0, 0
+	var hasTimedOut, isExcused bool
 	for phase, rate := range p.rates {
 		if phase > 0 {
 			r.setRate(rate)
@@ -306,7 +307,11 @@ func (r *slownessRun) play() error {
 			}
 			r.alone.tick(r.streamRun)
 			r.quiet.tick(r.streamRun)
-			if r.RunUntil(time.Second, func() bool { return p.producers == 1 && r.hasShrunk() && !r.hasTimedOutBehindCopy() }) {
+			if p.producers == 1 && !hasTimedOut && r.producers[0].firstProblem != "" {
+				hasTimedOut = true
+				isExcused = r.mayTimeOutBehindCopy(rate)
+			}
+			if r.RunUntil(time.Second, func() bool { return p.producers == 1 && r.hasShrunk() && !isExcused }) {
 				return fmt.Errorf("one producer has pushed a follower out of the ISR after %s", (r.Now() - began).Round(time.Second))
 			}
 		}
@@ -326,15 +331,15 @@ func (r *slownessRun) hasShrunk() bool {
 	})
 }
 
-// hasTimedOutBehindCopy reports whether the only producer has had a timeout that Fetch cannot avoid. A write waits for
-// the response in progress and for its own, each with 1 MiB of the copy. Its retries then no longer wait for the follower.
-func (r *slownessRun) hasTimedOutBehindCopy() bool {
+// mayTimeOutBehindCopy reports whether Fetch cannot avoid a timeout just now. A write waits for the response in
+// progress and for its own, each with 1 MiB of the copy. After a timeout, its retries no longer wait for the follower.
+func (r *slownessRun) mayTimeOutBehindCopy(rate int) bool {
 	p := &r.plan
-	if p.streaming || p.bottleneck != slowLink && p.bottleneck != throttle {
+	isCopying := len(r.replica(1, "copied").State().Adding) > 0
+	if !isCopying || p.streaming || p.bottleneck != slowLink && p.bottleneck != throttle {
 		return false
 	}
-	wait := time.Duration(2<<20+p.producer.batchBytes) * time.Second / time.Duration(slices.Min(p.rates))
-	return wait > p.producer.timeout && r.producers[0].firstProblem != ""
+	return time.Duration(2<<20+p.producer.batchBytes)*time.Second/time.Duration(rate) > p.producer.timeout
 }
 
 // finish lets the producers end without the bottleneck, and checks their records.
