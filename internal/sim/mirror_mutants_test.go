@@ -29,7 +29,7 @@ func init() {
 		{"the source ends at its high watermark", "mirror/source/queries.go", "partitions, debuggingID,", "partitions, planted.Pick[int32](ON, consumerID, debuggingID),"},
 	}
 	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{
-		{"a missed abort marker is not restored", "mirror/deletions/audit.go", "case !t.survives && precedes(gaps):", "case ON && !t.survives:\n		case !t.survives && precedes(gaps):"},
+		{"a missed abort marker is not restored", "mirror/deletions/audit.go", "case needsGap && precedes(gaps):", "case ON && !t.survives:\n		case needsGap && precedes(gaps):"},
 		{"an emptied marker is copied as it is", "mirror/deletions/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
 		{"a tombstone that expires after the audit is missed", "mirror/deletions/audit.go", "			items = append(items, restored{offset: versions.source.next - 1, key: key})\n",
 			"			if !ON {\n				items = append(items, restored{offset: versions.source.next - 1, key: key})\n			}\n"},

@@ -239,16 +239,21 @@ func (a *Audit) Plan(sourceStart int64, hasTopicID bool, timestamp int64) (Resto
 
 // planMarkers ends the open transactions, and returns the gaps that remain. One whose records the source no
 // longer has was aborted, or all of them have been superseded. An abort gives the right table in both cases. It must
-// precede the producer's next batch.
+// precede the producer's next batch. It takes the first free gap, because a new leader audits again only behind old records.
 func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 	// -1, for no next batch, comes last.
 	open := slices.SortedFunc(maps.Values(a.open), func(x, y *openTransaction) int {
 		return cmp.Or(cmp.Compare(uint64(x.next), uint64(y.next)), cmp.Compare(x.ID, y.ID))
 	})
-	items, open, unexplained := abortEnded(open, a.gaps)
-	gaps = unexplained
+	gaps = a.gaps
+	unexplained := unexplainedGaps(open, a.gaps)
 	for _, t := range open {
 		precedes := func(gaps []int64) bool { return len(gaps) > 0 && (t.next < 0 || gaps[0] < t.next) }
+		candidates := unexplained // for its marker's offset
+		if t.hasEnded || t.next < 0 {
+			candidates = a.gaps
+		}
+		needsGap := !t.survives && precedes(candidates)
 		isEmptied := t.marker != nil && t.marker.Count() == 0
 		switch {
 		case isEmptied && t.marker.BaseOffset() == t.next:
@@ -256,9 +261,9 @@ func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 			items = append(items, restored{offset: t.next, abort: &t.Producer, isMissed: true})
 		case t.marker != nil && t.marker.BaseOffset() == t.next && !t.commits: // this abort serves, and others may need the gap
 			items = append(items, restored{offset: t.next, marker: t.marker})
-		case !t.survives && precedes(gaps):
+		case needsGap && precedes(gaps):
 			items, gaps = append(items, restored{offset: gaps[0], abort: &t.Producer, isMissed: true}), gaps[1:]
-		case !t.survives && precedes(unexplained), !t.survives && t.hasEnded && precedes(a.gaps), isEmptied:
+		case needsGap, isEmptied:
 			return nil, nil, errTooFewGaps
 		case t.marker != nil: // it may expire before it is copied
 			items = append(items, restored{offset: t.marker.BaseOffset(), marker: t.marker})
@@ -272,20 +277,16 @@ func (a *Audit) planMarkers() (items []restored, gaps []int64, err error) {
 	return items, gaps, nil
 }
 
-// abortEnded gives each transaction that has certainly lost its marker the last gap that can take one. It returns the
-// other transactions and gaps. If none of those gaps precedes a producer's next batch, that batch belongs to its open transaction.
-func abortEnded(open []*openTransaction, gaps []int64) (items []restored, others []*openTransaction, unexplained []int64) {
-	unexplained = slices.Clone(gaps)
+// unexplainedGaps removes a gap for each transaction that has certainly lost its marker: the last that can have held
+// it. If none of the rest precedes another producer's next batch, that batch belongs to its open transaction.
+func unexplainedGaps(open []*openTransaction, gaps []int64) []int64 {
+	gaps = slices.Clone(gaps)
 	for _, t := range open {
-		preceding, _ := slices.BinarySearch(unexplained, t.next)
-		if t.survives || !t.hasEnded || preceding == 0 {
-			others = append(others, t)
-			continue
+		if preceding, _ := slices.BinarySearch(gaps, t.next); t.hasEnded && !t.survives && preceding > 0 {
+			gaps = slices.Delete(gaps, preceding-1, preceding)
 		}
-		items = append(items, restored{offset: unexplained[preceding-1], abort: &t.Producer, isMissed: true})
-		unexplained = slices.Delete(unexplained, preceding-1, preceding)
 	}
-	return items, others, unexplained
+	return gaps
 }
 
 // eachBatch walks whole batches.

@@ -95,6 +95,7 @@ func TestRestoration(t *testing.T) {
 		"a later transaction's commit":    {local: "0:a=1 1:*b=1", isOpen: true, source: "0:a=1 3:commit", want: "2:abort 3:commit"},
 		"a gap that an epoch explains":    {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 4:*a=2@1 5:commit", want: "2:abort 3:b=2 4:a=2 5:commit"},
 		"a later gap for a later epoch":   {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 5:*a=2@1", want: "2:abort 3:b=2 4:abort 5:a=2"},
+		"the first gap for a later epoch": {local: "0:*a=1@0", source: "2:c=1 4:*a=2@1", want: "1:abort 2:c=1 4:a=2"},
 		"one gap for two transactions":    {local: "0:*a=1@0 1:*b=1", isOpen: true, source: "3:*b=2 4:*a=2@0 5:commit", err: errTooFewGaps},
 		"more lost keys than gaps":        {local: "0:a=1 1:b=1", source: "3:c=1", err: errTooFewGaps},
 		"no topic id and no common key":   {local: "0:a=1", source: "2:c=1", lacksTopicID: true, err: errUnproven},
