@@ -45,5 +45,5 @@ linters:
       - path: '(_test\.go|^cmd/|^bench/|^test/|^examples/|^ottlatest/|internal/(admission|security|cli|cluster|console|inspect|env|node|protocol|sim)/)'
         linters: [forbidigo]
       # These choose among constant messages, or test the escaping of a message.
-      - path: '(internal/authz/audit|internal/telemetry/otlp/exporter|internal/cli/serve/log_test)\.go'
+      - path: '(internal/server/authz/audit|internal/telemetry/otlp/exporter|internal/cli/serve/log_test)\.go'
         text: message should be a string literal

@@ -151,7 +151,7 @@ broker/topics, broker/routing, coordinator/sharepartition < broker/coordhost;
 image < broker/replaced;
 broker/alterpartition, broker/replaced, replica/fetcher < node;
 admission, security < server;
-broker/assignments, broker/lifecycle, broker/coordhost < broker < authz < server;
+broker/assignments, broker/lifecycle, broker/coordhost < broker < server/authz < server;
 storage, raft/raftlog, controller < format;
 server, format < node;
 
@@ -193,7 +193,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol", "mirror"}
+var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "server/authz", "budget", "rpc", "protocol", "mirror"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {

@@ -32,7 +32,7 @@ var levels = map[string]slog.Level{
 // first match counts.
 var loggers = []struct{ source, name string }{
 	{"server/request_log.go", requestLogger},
-	{"authz/", "kafka.authorizer.logger"},
+	{"server/authz/", "kafka.authorizer.logger"},
 	{"security/", "org.apache.kafka.common.security"},
 	{"server/", "kafka.network"},
 	{"admission/", "kafka.network"},

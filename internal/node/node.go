@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/broker/alterpartition"
 	"github.com/ottla-io/ottla/internal/broker/channel"
@@ -35,6 +34,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica/repair"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
+	"github.com/ottla-io/ottla/internal/server/authz"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/security"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // CheckSettings returns the reasons for which Open would refuse the settings. It loads certificates

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/config"
 	tokens "github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/sasl"
 	"github.com/ottla-io/ottla/internal/server"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // openSecurity creates the authorizer, and loads certificates and login configurations.

@@ -3,11 +3,11 @@ package server
 import (
 	"fmt"
 
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // authorizeAndHandle runs the authorization check of a request's API, and then the handler on the

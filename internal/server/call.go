@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // call is the state of one request, from the arrival of its bytes until its response has been

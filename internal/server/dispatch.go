@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/condition"
@@ -12,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/server/authz"
 	"github.com/ottla-io/ottla/internal/telemetry"
 )
 

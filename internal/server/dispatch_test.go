@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/authz"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // TestTableNamesTheCode: the comment beside each row leads to the function that answers.

@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/acl"
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // Inspector serves Inspect, an API of Ottla's own with which the console of another node queries

@@ -2,10 +2,10 @@ package server
 
 import (
 	"github.com/ottla-io/ottla/internal/acl"
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // ReportHandler serves Report, an API of Ottla's own with which a broker tells the controllers about

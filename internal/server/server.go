@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
-	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
@@ -16,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/security"
+	"github.com/ottla-io/ottla/internal/server/authz"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
