@@ -20,7 +20,7 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
-NONE < uuid, kerr, tree, config, acl, logging, logattr, condition, /schemas;
+NONE < uuid, kerr, tree, config, metadata/acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
 NONE < striped < latency, quota, admission, storage/stall, replica/purgatory;
 tree < timeline;
@@ -33,7 +33,7 @@ NONE < env/bind < env/real, monitor, console;
 /schemas < protocol/gen;
 
 # bytes
-acl < rpc;
+metadata/acl < rpc;
 env < budget < rpc, storage/producer, coordinator;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
@@ -66,14 +66,14 @@ raft/raftlog, raft/quorumstate < raft/recovery;
 raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
-acl, uuid < mirror/ledger < controller/configs, controller/acls, cli/dump;
+metadata/acl, uuid < mirror/ledger < controller/configs, controller/acls, cli/dump;
 kerr, protocol < mirror/api < controller;
-metadata < registration;
+metadata < metadata/registration;
 NONE < controller/placement, balance;
-registration < controller/election;
+metadata/registration < controller/election;
 kerr, metadata, protocol, timeline, logattr < controller/operation;
 controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
-controller/operation, acl < controller/acls;
+controller/operation, metadata/acl < controller/acls;
 controller/operation, rpc < controller/quotas;
 controller/features, controller/topicname, config < controller/configs;
 controller/features, controller/placement, config < controller/cluster;
@@ -82,7 +82,7 @@ protocol < controller/demotion;
 controller/cluster, controller/configs, controller/election, controller/demotion < controller/replication;
 controller/replication, controller/earlyfencing, controller/producerids < controller;
 controller/acls, controller/credentials, controller/quotas < controller;
-raft, registration, tree < image < explain;
+raft, metadata/registration, tree < image < explain;
 image < controller/balancer/ledger;
 balance, controller, controller/balancer/ledger < controller/balancer < node;
 
@@ -122,7 +122,7 @@ config < security/certs < security/oauth;
 env/awsauth, security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
-acl, kerr, record, rpc < mirror/source;
+metadata/acl, kerr, record, rpc < mirror/source;
 mirror/api < mirror/cutover;
 mirror/ledger < mirror/aclplan;
 replica < mirror/deletions;
@@ -130,7 +130,7 @@ mirror/aclplan, mirror/cutover, mirror/deletions, mirror/source, security < mirr
 
 # backups
 env < backup/task;
-acl, uuid, backup/task < backup/archive;
+metadata/acl, uuid, backup/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source < backup;
 backup/archive, mirror/source < backup/upkeep;
@@ -169,7 +169,7 @@ monitor, console, env/memnet, env/process < cluster < /ottlatest;
 NONE < cli/command, cli/java;
 cli/command < cli/progress < cli/partition, cli/quorum;
 cli/command, storage, security/sasl < cli/admin;
-cli/admin, acl < cli/access;
+cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;
 cli/admin < cli/safestop < cli/serve;
@@ -180,7 +180,7 @@ cli/admin, cli/progress, balance < cli/rebalance < cli;
 cli/admin, cli/progress, cli/serve, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
-cli/admin, controller/placement, protocol, registration < cli/partition;
+cli/admin, controller/placement, protocol, metadata/registration < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;

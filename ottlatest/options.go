@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/console"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 // Option configures the cluster that [Start] or [New] starts.

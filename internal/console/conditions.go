@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 // maxEvidence bounds the conditions that one problem spells out.

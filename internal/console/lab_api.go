@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 // labTimeout bounds a call's waits for an election, a start or a shutdown.

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 //go:embed static templates

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 

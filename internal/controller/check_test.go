@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/timeline"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

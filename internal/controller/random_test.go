@@ -9,8 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/registration"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

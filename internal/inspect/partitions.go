@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 

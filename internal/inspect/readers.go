@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

@@ -1,6 +1,6 @@
 package rpc
 
-import "github.com/ottla-io/ottla/internal/acl"
+import "github.com/ottla-io/ottla/internal/metadata/acl"
 
 // Authorizer decides what the client of a request may do. Any goroutine may call it.
 type Authorizer interface {

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/server/authz"

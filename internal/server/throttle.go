@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 )
 
 // A lagging replica may stop being added only if it is being removed.

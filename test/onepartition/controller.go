@@ -15,8 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/registration"
 	"github.com/ottla-io/ottla/internal/timeline"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/java"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
-	"github.com/ottla-io/ottla/internal/registration"
 )
 
 // imageTree is an image as folders and files, as Kafka's shell shows it.

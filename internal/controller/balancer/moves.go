@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
 	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

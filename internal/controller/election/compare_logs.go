@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 )
 
 // Replica is a replica that the election waits for.

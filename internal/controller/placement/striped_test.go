@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 )
 
 // With all random starting points at zero, each partition's leader is in the next rack and is the

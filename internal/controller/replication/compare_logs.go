@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/election"
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/registration"
 )
 
 // When no replica of a partition is known to have every committed record, the controller compares

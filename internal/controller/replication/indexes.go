@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/controller/topicname"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/timeline"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

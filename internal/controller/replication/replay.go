@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/timeline"
 )
 

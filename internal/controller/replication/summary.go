@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 )
 
 // Summary counts the partition changes of one operation, so that the operation can log one line

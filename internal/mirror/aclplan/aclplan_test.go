@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 // binding parses "+PRINCIPAL TOPIC [HOST]" for an ALLOW of Read, or the same with "-" for a DENY. A topic that ends

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 

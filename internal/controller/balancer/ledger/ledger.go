@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/registration"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
