@@ -22,9 +22,9 @@ import (
 const picture = `
 NONE < uuid, kerr, tree, config, metadata/acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
-NONE < striped < latency, quota, admission, storage/stall, replica/purgatory;
+NONE < striped < latency, limits/quota, limits/admission, storage/stall, replica/purgatory;
 tree < timeline;
-NONE < pattern < coordinator, controller/configs, mirror;
+NONE < limits/pattern < coordinator, controller/configs, mirror;
 NONE < env/awsauth;
 env/awsauth, env < env/objectstore < env/real;
 env < env/sim;
@@ -34,12 +34,12 @@ NONE < env/bind < env/real, monitor, console;
 
 # bytes
 metadata/acl < rpc;
-env < budget < rpc, storage/producer, coordinator;
+env < limits/budget < rpc, storage/producer, coordinator;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
-env, protocol < rpc, admission;
-config < quota < rpc;
+env, protocol < rpc, limits/admission;
+config < limits/quota < rpc;
 
 # the log, and the quorum of the metadata log
 NONE < storage/absence < storage;
@@ -99,7 +99,7 @@ protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
 kerr, uuid < replica/isr, replica/divergence < replica;
 image, storage < replica/eventlog < replica;
-budget < replica/sessioncache < replica;
+limits/budget < replica/sessioncache < replica;
 storage < replica/logcopy;
 replica/logcopy < replica/unmirrored < replica;
 replica/logcopy, replica/throttle < replica/mover < replica;
@@ -150,7 +150,7 @@ broker/topics, logging < broker/configadmin < server;
 broker/topics, broker/routing, coordinator/sharepartition < broker/coordhost;
 image < broker/replaced;
 broker/alterpartition, broker/replaced, replica/fetcher < node;
-admission, security < server;
+limits/admission, security < server;
 broker/assignments, broker/lifecycle, broker/coordhost < broker < server/authz < server;
 storage, raft/raftlog, controller < format;
 server, format < node;
@@ -193,7 +193,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "server/authz", "budget", "rpc", "protocol", "mirror"}
+var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "server/authz", "limits/budget", "rpc", "protocol", "mirror"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {
@@ -210,7 +210,7 @@ var forbidden = []struct {
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/bind", "env/memnet", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/quota"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"unicode/utf16"
 
-	"github.com/ottla-io/ottla/internal/pattern"
+	"github.com/ottla-io/ottla/internal/limits/pattern"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 

@@ -3,8 +3,8 @@ package coordinator
 import (
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // A shard charges its state to Config.Budget. It measures the whole state from time to time, and in

@@ -35,7 +35,7 @@ var loggers = []struct{ source, name string }{
 	{"server/authz/", "kafka.authorizer.logger"},
 	{"security/", "org.apache.kafka.common.security"},
 	{"server/", "kafka.network"},
-	{"admission/", "kafka.network"},
+	{"limits/admission/", "kafka.network"},
 	{"rpc/", "org.apache.kafka.clients.NetworkClient"},
 	{"controller/", "org.apache.kafka.controller"},
 	{"raft/", "org.apache.kafka.raft"},

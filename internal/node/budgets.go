@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // budgets limit the memory of the state that clients can make a broker keep; see docs/limits.md. If

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/quota"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 

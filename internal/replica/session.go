@@ -4,9 +4,9 @@ import (
 	"math"
 	"sync"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 	"github.com/ottla-io/ottla/internal/uuid"

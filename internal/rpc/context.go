@@ -10,10 +10,10 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/limits/budget"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/quota"
 )
 
 // Context is one request as its handler sees it.

@@ -3,8 +3,8 @@ package server
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/quota"
 )
 
 // This file bounds the requests that a connection has in progress, and implements rpc.Flow.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/limits/admission"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

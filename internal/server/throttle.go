@@ -5,10 +5,10 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/limits/budget"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/quota"
 )
 
 // Throttling follows KIP-219: the response goes out at once with its throttle time, and the

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/quota"
+	"github.com/ottla-io/ottla/internal/limits/budget"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 )
 
 // A producer's timeout runs while its request waits in the sockets, and autotuned buffers can hold minutes of a

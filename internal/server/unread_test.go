@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 const megabyte = 1 << 20

@@ -1,9 +1,9 @@
 package group
 
 import (
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // The estimated memory of a group's parts, in bytes, without their names and contents.

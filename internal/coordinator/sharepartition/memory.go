@@ -1,8 +1,8 @@
 package sharepartition
 
 import (
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

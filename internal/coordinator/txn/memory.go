@@ -1,6 +1,6 @@
 package txn
 
-import "github.com/ottla-io/ottla/internal/budget"
+import "github.com/ottla-io/ottla/internal/limits/budget"
 
 // The memory of a transactional id and of a partition in its transaction, without their names.
 const idBytes, partitionBytes = 200, 32

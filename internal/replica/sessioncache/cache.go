@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // MaxPartitions is the usual limit on the partitions of all sessions together. The number of partitions

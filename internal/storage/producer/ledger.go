@@ -5,8 +5,8 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // ErrMemoryLimit rejects a producer that is new to a partition when the broker has no memory for

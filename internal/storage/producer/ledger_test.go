@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/record"
 )
 

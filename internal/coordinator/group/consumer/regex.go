@@ -6,7 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
-	"github.com/ottla-io/ottla/internal/pattern"
+	"github.com/ottla-io/ottla/internal/limits/pattern"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
