@@ -29,7 +29,7 @@ NONE < env/awsauth;
 env/awsauth, env < env/objectstore < env/real;
 env < env/sim;
 NONE < env/memnet;
-NONE < env/bind < env/real, monitor, console;
+NONE < env/bind < env/real, observe/monitor, observe/console;
 /schemas < protocol/gen;
 
 # bytes
@@ -82,7 +82,7 @@ protocol < controller/demotion;
 controller/cluster, controller/configs, controller/election, controller/demotion < controller/replication;
 controller/replication, controller/earlyfencing, controller/producerids < controller;
 controller/acls, controller/credentials, controller/quotas < controller;
-raft, metadata/registration, tree < image < explain;
+raft, metadata/registration, tree < image < observe/explain;
 image < controller/balancer/ledger;
 balance, controller, controller/balancer/ledger < controller/balancer < node;
 
@@ -157,13 +157,13 @@ server, format < node;
 
 # who makes processes
 node, env/sim < sim;
-node < inspect < monitor;
-storage < search < inspect;
-backup < monitor;
-inspect, explain < console;
+node < observe/inspect < observe/monitor;
+storage < observe/search < observe/inspect;
+backup < observe/monitor;
+observe/inspect, observe/explain < observe/console;
 env/real, protocol < env/process;
 env/process, kerr < cluster/inject < cluster;
-monitor, console, env/memnet, env/process < cluster < /ottlatest;
+observe/monitor, observe/console, env/memnet, env/process < cluster < /ottlatest;
 
 # the tools
 NONE < cli/command, cli/java;
@@ -177,7 +177,7 @@ cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin, cli/progress, env/real, mirror/cutover, mirror/source, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
-cli/admin, cli/progress, cli/serve, env/real, backup/restore, backup/upkeep, monitor, remotestore < cli/backup < cli;
+cli/admin, cli/progress, cli/serve, env/real, backup/restore, backup/upkeep, observe/monitor, remotestore < cli/backup < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, metadata/registration < cli/partition;
@@ -185,7 +185,7 @@ cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/dump < cli/console;
-cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
+cli/quorum, cli/dump, cli/group, observe/explain < cli/metadatalog;
 broker/lifecycle, config, metadata < strimzi;
 cli/nodes, cluster, strimzi < cli/serve < cli/migrate < cli;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
@@ -206,11 +206,11 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "monitor", "console", "strimzi", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "observe/monitor", "observe/console", "strimzi", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/bind", "env/memnet", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "observe/monitor", "observe/console", "strimzi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 
@@ -234,10 +234,10 @@ var dependencies = map[string]struct {
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
 	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest", "security/sasl"}, "the client of the tools, and the SCRAM client"},
 
-	"github.com/prometheus/client_golang": {[]string{"monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
-	"github.com/prometheus/client_model":  {[]string{"monitor"}, "the samples that client_golang encodes"},
-	"golang.org/x/net":                    {[]string{"console", "monitor", "strimzi"}, "a listener with a connection limit"},
-	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
+	"github.com/prometheus/client_golang": {[]string{"observe/monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
+	"github.com/prometheus/client_model":  {[]string{"observe/monitor"}, "the samples that client_golang encodes"},
+	"golang.org/x/net":                    {[]string{"observe/console", "observe/monitor", "strimzi"}, "a listener with a connection limit"},
+	"github.com/prometheus/procfs":        {[]string{"observe/monitor"}, "disk I/O of the process"},
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4":           {[]string{"security/certs"}, "JKS stores"},
 	"github.com/minio/minio-go/v7":                         {[]string{"env/objectstore", "env/awsauth"}, "S3 requests, signatures and credentials"},

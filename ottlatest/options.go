@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/ottla-io/ottla/internal/cluster"
-	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/console"
 )
 
 // Option configures the cluster that [Start] or [New] starts.

@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/cluster/inject"
-	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/process"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/console"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // The states of a node in the lab.

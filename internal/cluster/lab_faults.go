@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/cluster/inject"
-	"github.com/ottla-io/ottla/internal/console"
+	"github.com/ottla-io/ottla/internal/observe/console"
 )
 
 // maxLabFaults bounds the request faults that have not been removed.

@@ -3,8 +3,8 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/observe/console"
 )
 
 // Leader implements console.Lab. It reads the newest metadata that any node has.

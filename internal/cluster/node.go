@@ -7,12 +7,12 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
-	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/observe/console"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

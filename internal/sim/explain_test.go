@@ -14,8 +14,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 )

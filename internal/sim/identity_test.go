@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 )

@@ -18,8 +18,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/test/console/shop"

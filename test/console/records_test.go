@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cluster"
-	"github.com/ottla-io/ottla/internal/search"
+	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/test/console/shop"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/internal/cluster"
-	"github.com/ottla-io/ottla/internal/monitor"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md and docs/metrics.md")

@@ -11,11 +11,11 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/search"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/monitor"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 )
 
 func newRun(s *command.Streams) *cobra.Command {

@@ -1,5 +1,5 @@
 // Package metadatalog owns the tools that read the metadata log, from files or from the controller that leads, and tell
 // what it says: explain and metadata-shell.
 //
-// Called by cli through the table of tools. The reasons themselves are found by internal/explain.
+// Called by cli through the table of tools. The reasons themselves are found by internal/observe/explain.
 package metadatalog

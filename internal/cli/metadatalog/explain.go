@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/cli/transaction"
-	"github.com/ottla-io/ottla/internal/explain"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
 // NewExplain makes the command explain.

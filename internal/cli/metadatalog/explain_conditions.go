@@ -18,8 +18,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/cli/dump"
-	"github.com/ottla-io/ottla/internal/explain"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 

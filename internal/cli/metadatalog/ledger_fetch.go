@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/dump"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
-	"github.com/ottla-io/ottla/internal/explain"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"

@@ -7,8 +7,8 @@ import (
 	"net"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/logging"
+	"github.com/ottla-io/ottla/internal/observe/console"
 )
 
 // CheckSettings joins the errors in the settings of what runs beside a node: the HTTP listener, the

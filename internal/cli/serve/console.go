@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"github.com/ottla-io/ottla/internal/cluster"
-	"github.com/ottla-io/ottla/internal/console"
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/console"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // defaultConsole is the console's listener where there is no configuration.

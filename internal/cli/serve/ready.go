@@ -14,7 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/monitor"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 )
 
 // NewReady makes the command ready.

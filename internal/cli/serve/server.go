@@ -21,10 +21,10 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/logattr"
-	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 	"github.com/ottla-io/ottla/internal/strimzi"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/monitor"
+	"github.com/ottla-io/ottla/internal/observe/monitor"
 	"github.com/ottla-io/ottla/test/console/shop"
 )
 

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/registration"
+	"github.com/ottla-io/ottla/internal/observe/explain"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/uuid"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
-	"github.com/ottla-io/ottla/internal/search"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/search"
 )
 
 const recordListRoute = "GET /topics/{topic}/records"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/search"
+	"github.com/ottla-io/ottla/internal/observe/search"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/internal/replica"
-	"github.com/ottla-io/ottla/internal/search"
 )
 
 type recordPage struct {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // coordinators reports shards, groups and transactions. A coordinator that does not respond in time

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 

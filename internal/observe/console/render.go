@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 //go:embed static templates

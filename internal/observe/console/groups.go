@@ -9,8 +9,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // listing is one page of what all coordinators of a kind hold.

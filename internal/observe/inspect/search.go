@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/internal/replica"
-	"github.com/ottla-io/ottla/internal/search"
 )
 
 // stepTime is how long a leader scans for one query. Scans take turns at this pace, and one whose viewer

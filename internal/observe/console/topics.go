@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 

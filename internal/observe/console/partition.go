@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 type partitionPage struct {

@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/ottla-io/ottla/internal/search"
+	"github.com/ottla-io/ottla/internal/observe/search"
 )
 
 const (

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/explain"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

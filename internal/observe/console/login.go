@@ -17,9 +17,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 const (

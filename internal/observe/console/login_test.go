@@ -6,7 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 func TestAnUncheckedPasswordIsNotCalledWrong(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 

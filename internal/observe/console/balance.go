@@ -7,8 +7,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/balancer"
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 )

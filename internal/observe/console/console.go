@@ -19,7 +19,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/bind"
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // ListenerKey is the setting that opens a console.

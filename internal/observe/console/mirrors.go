@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/mirror"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 type mirrorsPage struct {

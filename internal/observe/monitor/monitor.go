@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/ottla-io/ottla/internal/env/bind"
-	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // Paths of the HTTP listener.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
 // brokerCard joins a broker's registration, its own status and its session on the active
