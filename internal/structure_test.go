@@ -20,10 +20,10 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
-NONE < uuid, kerr, tree, config, metadata/acl, logging, logattr, condition, /schemas;
+NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
-NONE < striped < latency, limits/quota, limits/admission, storage/stall, replica/purgatory;
-tree < timeline;
+NONE < structures/striped < structures/latency, limits/quota, limits/admission, storage/stall, replica/purgatory;
+structures/tree < timeline;
 NONE < limits/pattern < coordinator, controller/configs, mirror;
 NONE < env/awsauth;
 env/awsauth, env < env/objectstore < env/real;
@@ -54,7 +54,7 @@ storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
 env < clock < controller;
 env < storage/stall, storage/logends;
 record < storage/recent < storage;
-env, latency, storage/layout < storage/journal < storage/check;
+env, structures/latency, storage/layout < storage/journal < storage/check;
 storage/compaction, storage/stall, storage/logends, storage/journal < storage < storage/cleaner < storage/logdir;
 env/real, config < storage/storagetest;
 config, protocol < raft/voterset;
@@ -63,7 +63,7 @@ env, metadata, protocol, record < raft/codec;
 raft/codec, raft/voterset < raft/snapshot;
 storage, raft/snapshot < raft/raftlog;
 raft/raftlog, raft/quorumstate < raft/recovery;
-raft/raftlog, raft/quorumstate, rpc, latency < raft;
+raft/raftlog, raft/quorumstate, rpc, structures/latency < raft;
 
 # what is in it
 metadata/acl, uuid < mirror/ledger < controller/configs, controller/acls, cli/dump;
@@ -82,7 +82,7 @@ protocol < controller/demotion;
 controller/cluster, controller/configs, controller/election, controller/demotion < controller/replication;
 controller/replication, controller/earlyfencing, controller/producerids < controller;
 controller/acls, controller/credentials, controller/quotas < controller;
-raft, metadata/registration, tree < image < observe/explain;
+raft, metadata/registration, structures/tree < image < observe/explain;
 image < controller/balancer/ledger;
 balance, controller, controller/balancer/ledger < controller/balancer < node;
 
@@ -193,7 +193,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "server/authz", "limits/budget", "rpc", "protocol", "mirror"}
+var cores = []string{"raft", "balance", "controller", "image", "timeline", "structures/tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "server/authz", "limits/budget", "rpc", "protocol", "mirror"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

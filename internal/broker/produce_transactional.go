@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 // produceError converts a verification error for a Produce response. Transient failures become

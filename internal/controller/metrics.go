@@ -3,7 +3,7 @@ package controller
 import (
 	"sync/atomic"
 
-	"github.com/ottla-io/ottla/internal/latency"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 )
 
 // Metrics holds a controller's counters since its start. Any goroutine may read them.

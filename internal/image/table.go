@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/tree"
+	"github.com/ottla-io/ottla/internal/structures/tree"
 )
 
 // table is a sorted map that images share until it changes. A nil table is empty.

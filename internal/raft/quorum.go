@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft/quorumstate"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 )
 
 // Quorum runs the KRaft protocol on one node, as a voter or as an observer.

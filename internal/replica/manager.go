@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica/mover"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/sessioncache"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 // Traffic holds the broker's counters since its start. Any goroutine may read them.

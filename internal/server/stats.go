@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/latency"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 )
 
 // requestTimes holds the latencies of one API.

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -21,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

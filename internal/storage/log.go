@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/recent"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/ottla-io/ottla/internal/tree"
+	"github.com/ottla-io/ottla/internal/structures/tree"
 )
 
 // Map is a sorted map with snapshots.

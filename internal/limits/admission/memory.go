@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 // MemoryLimits are the settings of a Memory, in bytes.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 const (

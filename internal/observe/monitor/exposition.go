@@ -12,7 +12,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/ottla-io/ottla/internal/latency"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 )
 
 // exposition collects one scrape as the metric families that a prometheus.Gatherer returns. It

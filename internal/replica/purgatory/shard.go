@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 // shardCount does not depend on the number of cores, so that a simulation is the same on every machine.

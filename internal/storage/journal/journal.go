@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/env/sim"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

@@ -13,7 +13,6 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
@@ -24,6 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/recent"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
+	"github.com/ottla-io/ottla/internal/structures/latency"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 // Stalls are counted in ticks, not measured with the clock. A process that was paused as a whole

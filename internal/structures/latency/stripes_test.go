@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/striped"
+	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
 func TestStripesAreSummedAndTurned(t *testing.T) {
