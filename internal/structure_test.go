@@ -20,8 +20,8 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
-NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logattr, condition, /schemas;
-logattr, condition < env;
+NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logging/logattr, condition, /schemas;
+logging/logattr, condition < env;
 NONE < structures/striped < structures/latency, limits/quota, limits/admission, storage/stall, replica/purgatory;
 structures/tree < timeline;
 NONE < limits/pattern < coordinator, controller/configs, mirror;
@@ -71,7 +71,7 @@ kerr, protocol < mirror/api < controller;
 metadata < metadata/registration;
 NONE < controller/placement, balance;
 metadata/registration < controller/election;
-kerr, metadata, protocol, timeline, logattr < controller/operation;
+kerr, metadata, protocol, timeline, logging/logattr < controller/operation;
 controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
 controller/operation, metadata/acl < controller/acls;
 controller/operation, rpc < controller/quotas;

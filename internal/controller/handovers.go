@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller/replication"
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

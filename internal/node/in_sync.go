@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 

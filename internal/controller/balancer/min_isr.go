@@ -3,7 +3,7 @@ package balancer
 import (
 	"fmt"
 
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 

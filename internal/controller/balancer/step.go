@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/controller/replication"
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/cluster"
 	"github.com/ottla-io/ottla/internal/controller/election"
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"

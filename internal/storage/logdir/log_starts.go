@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
