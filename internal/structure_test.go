@@ -66,8 +66,8 @@ raft/raftlog, raft/quorumstate < raft/recovery;
 raft/raftlog, raft/quorumstate, rpc, structures/latency < raft;
 
 # what is in it
-metadata/acl, uuid < mirror/ledger < controller/configs, controller/acls, cli/dump;
-kerr, protocol < mirror/api < controller;
+metadata/acl, uuid < metadata/mirrorledger < controller/configs, controller/acls, cli/dump;
+kerr, protocol < protocol/mirrorapi < controller;
 metadata < metadata/registration;
 NONE < controller/placement, balance;
 metadata/registration < controller/election;
@@ -123,8 +123,8 @@ env/awsauth, security/oauth, security/jaas, security/principal < security/sasl <
 
 # mirrors
 metadata/acl, kerr, record, rpc < mirror/source;
-mirror/api < mirror/cutover;
-mirror/ledger < mirror/aclplan;
+protocol/mirrorapi < mirror/cutover;
+metadata/mirrorledger < mirror/aclplan;
 replica < mirror/deletions;
 mirror/aclplan, mirror/cutover, mirror/deletions, mirror/source, security < mirror < node;
 
@@ -134,7 +134,7 @@ metadata/acl, uuid, backup/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source < backup;
 backup/archive, mirror/source < backup/upkeep;
-backup/archive, mirror/api, mirror/source, storage/space < backup/restore;
+backup/archive, protocol/mirrorapi, mirror/source, storage/space < backup/restore;
 
 # one process
 image < telemetry < server;

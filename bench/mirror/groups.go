@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 var ageMetric = regexp.MustCompile(`(?m)^ottla_mirror_group_offsets_age_seconds\S* (\S+)$`)
@@ -57,12 +57,12 @@ func (b *bench) manyGroups(ctx context.Context) error {
 		return err
 	}
 	b.add(planTime, "s", time.Since(start).Seconds())
-	var plan api.Comparison
+	var plan mirrorapi.Comparison
 	if err := json.Unmarshal(out, &plan); err != nil {
 		return err
 	}
-	copied := slices.DeleteFunc(plan.Groups, func(g api.Group) bool {
-		return len(g.Offsets) != partitions || slices.ContainsFunc(g.Offsets, func(o api.GroupOffset) bool { return o.Destination != offset })
+	copied := slices.DeleteFunc(plan.Groups, func(g mirrorapi.Group) bool {
+		return len(g.Offsets) != partitions || slices.ContainsFunc(g.Offsets, func(o mirrorapi.GroupOffset) bool { return o.Destination != offset })
 	})
 	if len(copied) != b.groups {
 		return fmt.Errorf("only %d of %d groups have their last offsets", len(copied), b.groups)

@@ -9,24 +9,24 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Mirror handles the operation MirrorWrite of the private Mirror API. It writes a ledger.Change as one
+// Mirror handles the operation MirrorWrite of the private Mirror API. It writes a mirrorledger.Change as one
 // atomic batch, or not at all.
 //
 // Errors: NOT_CONTROLLER; INVALID_UPDATE_VERSION if the change was derived from an outdated image; those
 // of creating a topic, adding partitions and changing settings.
 func (c *Controller) Mirror(_ *rpc.Context, req *protocol.MirrorRequest, respond func(*protocol.MirrorResponse)) {
-	var change ledger.Change
+	var change mirrorledger.Change
 	if req.Op != protocol.MirrorWrite || json.Unmarshal(req.Body, &change) != nil {
-		respond(api.Response(api.Empty{}, api.Errorf(kerr.InvalidRequest, "a controller does not manage mirrors; send the request to a broker")))
+		respond(mirrorapi.Response(mirrorapi.Empty{}, mirrorapi.Errorf(kerr.InvalidRequest, "a controller does not manage mirrors; send the request to a broker")))
 		return
 	}
-	var written ledger.Written
+	var written mirrorledger.Written
 	appendWrite(c, "writeMirror", noTimeout, func() (operation.Result[struct{}], error) {
 		records, err := c.mirrorRecords(&change)
 		if change.ValidateOnly {
@@ -39,16 +39,16 @@ func (c *Controller) Mirror(_ *rpc.Context, req *protocol.MirrorRequest, respond
 			if message == nil {
 				message = new(kerr.Name(code))
 			}
-			err = &api.Error{Code: code, Message: *message}
+			err = &mirrorapi.Error{Code: code, Message: *message}
 		}
-		respond(api.Response(written, err))
+		respond(mirrorapi.Response(written, err))
 	})
 }
 
 var errMirrorChanged = operation.Rejectf(kerr.InvalidUpdateVersion, "the mirror, its topics or the brokers have changed meanwhile; try again")
 
-func (c *Controller) mirrorRecords(change *ledger.Change) ([]metadata.Versioned, error) {
-	key := ledger.MirrorKey(change.Mirror)
+func (c *Controller) mirrorRecords(change *mirrorledger.Change) ([]metadata.Versioned, error) {
+	key := mirrorledger.MirrorKey(change.Mirror)
 	switch stored := c.state.configs.Stored(configs.Mirrors, key); {
 	case stored == change.After && change.After != change.Before && len(change.Topics) == 0:
 		return nil, nil // the retry of a change whose response was lost
@@ -100,17 +100,17 @@ func mirrorAlterations(set map[string]string, unset []string) (all []configs.Alt
 
 func mirrorEntryRecords(key, before, after string) ([]metadata.Versioned, error) {
 	switch {
-	case len(after) > ledger.MaxBytes:
+	case len(after) > mirrorledger.MaxBytes:
 		return nil, operation.Rejectf(kerr.InvalidConfig,
-			"%s would have %d bytes, and the limit is %d; keep certificates in files on the brokers", key, len(after), ledger.MaxBytes)
+			"%s would have %d bytes, and the limit is %d; keep certificates in files on the brokers", key, len(after), mirrorledger.MaxBytes)
 	case after == before:
 		return nil, nil
 	}
 	return []metadata.Versioned{configs.Record(configs.Mirrors, key, after, after != "")}, nil
 }
 
-func (c *Controller) mirrorTopicRecords(t ledger.TopicChange) (records []metadata.Versioned, err error) {
-	key := ledger.TopicKey(t.Name)
+func (c *Controller) mirrorTopicRecords(t mirrorledger.TopicChange) (records []metadata.Versioned, err error) {
+	key := mirrorledger.TopicKey(t.Name)
 	if c.state.configs.Stored(configs.Mirrors, key) != t.Before {
 		return nil, errMirrorChanged
 	}

@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 )
 
 // mirrorEpochRecords gives the partitions that the records create the entry's first leader epoch. It also
 // starts a new leader epoch for each new cut, and writes that epoch into the entry.
-func (c *Controller) mirrorEpochRecords(name string, entry *ledger.Topic, records []metadata.Versioned) ([]metadata.Versioned, error) {
+func (c *Controller) mirrorEpochRecords(name string, entry *mirrorledger.Topic, records []metadata.Versioned) ([]metadata.Versioned, error) {
 	for _, v := range records {
 		if r, ok := v.Record.(*metadata.PartitionRecord); ok {
 			r.LeaderEpoch = entry.FirstEpoch

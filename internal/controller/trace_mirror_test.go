@@ -5,28 +5,28 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
-// cmdMirror sends the ledger.Change in the input. Unless it is outdated, it rests on the stored state.
+// cmdMirror sends the mirrorledger.Change in the input. Unless it is outdated, it rests on the stored state.
 func (w *traceWorld) cmdMirror() {
-	var change ledger.Change
+	var change mirrorledger.Change
 	if err := json.Unmarshal([]byte(w.d.Input), &change); err != nil {
 		w.t.Fatalf("%s: %v", w.d.Pos, err)
 	}
 	stored := w.c.state.configs
-	change.Before = stored.Stored(configs.Mirrors, ledger.MirrorKey(change.Mirror))
+	change.Before = stored.Stored(configs.Mirrors, mirrorledger.MirrorKey(change.Mirror))
 	for i, t := range change.Topics {
 		if !w.has("outdated") {
-			change.Topics[i].Before = stored.Stored(configs.Mirrors, ledger.TopicKey(t.Name))
+			change.Topics[i].Before = stored.Stored(configs.Mirrors, mirrorledger.TopicKey(t.Name))
 		}
 		if t.After != nil {
 			t.After.ID = w.c.state.replication.TopicID(t.Name)
 		}
 	}
-	w.c.Mirror(w.ctx(protocol.KeyMirror), api.Request(protocol.MirrorWrite, change), func(r *protocol.MirrorResponse) {
+	w.c.Mirror(w.ctx(protocol.KeyMirror), mirrorapi.Request(protocol.MirrorWrite, change), func(r *protocol.MirrorResponse) {
 		w.printf("-> %s %s", kerr.Name(r.ErrorCode), r.Body)
 	})
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/aclplan"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -24,7 +24,7 @@ func (s *Service) localACLs(owner uuid.UUID) aclplan.Local {
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName, PatternType: r.PatternType,
 			Principal: r.Principal, Host: r.Host, Operation: r.Operation, Permission: r.PermissionType,
 		}
-		all[b] = all[b] || ledger.IsCopy(owner, r.Id)
+		all[b] = all[b] || mirrorledger.IsCopy(owner, r.Id)
 	}
 	return all
 }
@@ -35,7 +35,7 @@ func (m *mirror) copiedACLs() (n int) {
 		return 0
 	}
 	for r := range m.s.img.ACLs.All() {
-		if ledger.IsCopy(m.def.ACLOwner, r.Id) {
+		if mirrorledger.IsCopy(m.def.ACLOwner, r.Id) {
 			n++
 		}
 	}
@@ -74,7 +74,7 @@ func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls 
 func (m *mirror) keptACLs(local aclplan.Local) (modes map[aclplan.Resource]aclplan.Mode, keepsGroups bool) {
 	modes = map[aclplan.Resource]aclplan.Mode{}
 	for name, t := range m.topics {
-		if t.Phase != ledger.Copying {
+		if t.Phase != mirrorledger.Copying {
 			modes[aclplan.Topic(name)] = aclplan.Keep
 		}
 	}
@@ -86,8 +86,8 @@ func (m *mirror) keptACLs(local aclplan.Local) (modes map[aclplan.Resource]aclpl
 			modes[aclplan.ResourceOf(b)] = aclplan.Keep
 		case b.ResourceType == acl.ResourceTopic && m.topics[b.ResourceName] == nil:
 			// After its promotion, the topic may have been deleted, or have failed back under another mirror.
-			entry, err := ledger.ParseTopic(m.s.entries[ledger.TopicKey(b.ResourceName)])
-			if err == nil && (entry.Mirror == m.name && entry.Phase == ledger.Promoted || entry.Mirror != m.name && entry.IsFailback()) {
+			entry, err := mirrorledger.ParseTopic(m.s.entries[mirrorledger.TopicKey(b.ResourceName)])
+			if err == nil && (entry.Mirror == m.name && entry.Phase == mirrorledger.Promoted || entry.Mirror != m.name && entry.IsFailback()) {
 				modes[aclplan.ResourceOf(b)] = aclplan.Keep
 			}
 		}
@@ -113,7 +113,7 @@ func (m *mirror) copyACLs(l *link, metadata *source.Metadata, done func(isDenied
 			modes[aclplan.Topic(name)] = aclplan.Restrict
 		}
 	}
-	for _, t := range m.topicsIn(ledger.Copying) {
+	for _, t := range m.topicsIn(mirrorledger.Copying) {
 		r := aclplan.Topic(t.name)
 		if modes[r] = aclplan.Follow; t.checkIdentity(metadata) != nil {
 			modes[r] = aclplan.Restrict
@@ -145,12 +145,12 @@ func (m *mirror) copyACLs(l *link, metadata *source.Metadata, done func(isDenied
 
 // writeACLs makes changes in order, up to the first failure. Each names the entries of its topics, and
 // that of one which is being copied, so the controller refuses it after a seal.
-func (m *mirror) writeACLs(def ledger.Definition, topics map[string]*topic, changes []ledger.ACLChange, done func(error)) {
+func (m *mirror) writeACLs(def mirrorledger.Definition, topics map[string]*topic, changes []mirrorledger.ACLChange, done func(error)) {
 	var steps []func(func(error))
 	for _, acls := range changes {
 		concerned := map[string]*topic{}
 		all := sortedValues(topics)
-		if i := slices.IndexFunc(all, func(t *topic) bool { return t.Phase == ledger.Copying }); i >= 0 {
+		if i := slices.IndexFunc(all, func(t *topic) bool { return t.Phase == mirrorledger.Copying }); i >= 0 {
 			concerned[all[i].name] = all[i]
 		}
 		for _, b := range slices.Concat(acls.Add, acls.Remove) {
@@ -158,9 +158,9 @@ func (m *mirror) writeACLs(def ledger.Definition, topics map[string]*topic, chan
 				concerned[t.name] = t
 			}
 		}
-		change := ledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), ACLs: &acls}
+		change := mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), ACLs: &acls}
 		for _, t := range sortedValues(concerned) {
-			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &t.Topic})
+			change.Topics = append(change.Topics, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &t.Topic})
 		}
 		steps = append(steps, func(next func(error)) {
 			m.s.write(change, func(err error) {
@@ -210,13 +210,13 @@ func (p *promotion) copyACLs(next func(error)) {
 }
 
 // planACLs checks that a definition's ACLs can be copied, and lists them. fresh are the topics that it adds.
-func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def ledger.Definition, fresh []string, plan *api.Plan, done func(error)) {
+func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def mirrorledger.Definition, fresh []string, plan *mirrorapi.Plan, done func(error)) {
 	if !def.ACLs {
 		done(nil)
 		return
 	}
 	if m := s.mirrors[name]; m != nil {
-		fresh = slices.Concat(fresh, namesOf(m.topicsIn(ledger.Copying)))
+		fresh = slices.Concat(fresh, namesOf(m.topicsIn(mirrorledger.Copying)))
 	}
 	modes := map[aclplan.Resource]aclplan.Mode{}
 	for _, topic := range fresh {
@@ -226,13 +226,13 @@ func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def 
 		list := func(err error) {
 			narrowed := acls.Narrow(modes)
 			leftOut := slices.DeleteFunc(acls.All, func(b acl.Binding) bool { return narrowed.Used[b] })
-			plan.ACLs = &api.PlannedACLs{
+			plan.ACLs = &mirrorapi.PlannedACLs{
 				Copies: len(narrowed.Wanted), FirstCopies: aclTexts(slices.SortedFunc(maps.Keys(narrowed.Wanted), aclplan.Compare)),
 				LeftOut: len(leftOut), FirstLeftOut: aclTexts(leftOut),
 			}
 			done(firstOf(append([]error{err}, narrowed.Problems...)))
 		}
-		if pattern, _ := ledger.Pattern(def.Groups); err != nil || def.Groups == "" {
+		if pattern, _ := mirrorledger.Pattern(def.Groups); err != nil || def.Groups == "" {
 			list(err)
 		} else {
 			addGroups(l, metadata, pattern, acls, modes, list)
@@ -248,7 +248,7 @@ func aclTexts(all []acl.Binding) (texts []string) {
 }
 
 // setACLs applies --acls to a definition.
-func (s *Service) setACLs(def *ledger.Definition, isOn *bool) error {
+func (s *Service) setACLs(def *mirrorledger.Definition, isOn *bool) error {
 	if isOn != nil {
 		def.ACLs = *isOn
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/pattern"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -34,23 +34,25 @@ func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond 
 		case protocol.MirrorDescribe:
 			serve(body, respond, s.describe)
 		case protocol.MirrorCreate, protocol.MirrorAlter:
-			serve(body, respond, func(spec api.Spec, done func(api.Plan, error)) {
+			serve(body, respond, func(spec mirrorapi.Spec, done func(mirrorapi.Plan, error)) {
 				s.define(spec, op == protocol.MirrorCreate, principal, done)
 			})
 		case protocol.MirrorPause, protocol.MirrorResume:
-			serve(body, respond, func(name api.Name, done func(api.Empty, error)) {
-				s.setPaused(name.Mirror, op == protocol.MirrorPause, principal, func(err error) { done(api.Empty{}, err) })
+			serve(body, respond, func(name mirrorapi.Name, done func(mirrorapi.Empty, error)) {
+				s.setPaused(name.Mirror, op == protocol.MirrorPause, principal, func(err error) { done(mirrorapi.Empty{}, err) })
 			})
 		case protocol.MirrorDelete:
-			serve(body, respond, func(name api.Name, done func(api.Empty, error)) {
-				s.delete(name.Mirror, principal, func(err error) { done(api.Empty{}, err) })
+			serve(body, respond, func(name mirrorapi.Name, done func(mirrorapi.Empty, error)) {
+				s.delete(name.Mirror, principal, func(err error) { done(mirrorapi.Empty{}, err) })
 			})
 		case protocol.MirrorPromote:
-			serve(body, respond, func(p api.Promotion, done func(api.Progress, error)) { s.promote(p, principal, done) })
+			serve(body, respond, func(p mirrorapi.Promotion, done func(mirrorapi.Progress, error)) { s.promote(p, principal, done) })
 		case protocol.MirrorPlan:
 			serve(body, respond, s.plan)
 		case protocol.MirrorApplyRetention:
-			serve(body, respond, func(r api.Retention, done func([]api.TopicRetention, error)) { s.applyRetention(r, principal, done) })
+			serve(body, respond, func(r mirrorapi.Retention, done func([]mirrorapi.TopicRetention, error)) {
+				s.applyRetention(r, principal, done)
+			})
 		case protocol.MirrorStatus:
 			serve(body, respond, s.serveStatus)
 		case protocol.MirrorCopyGroups:
@@ -58,7 +60,7 @@ func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond 
 		case protocol.MirrorWrite:
 			fallthrough
 		default:
-			respond(api.Response(api.Empty{}, api.Errorf(kerr.UnsupportedVersion, "broker %d does not serve mirror operation %d", s.Config.NodeID, op)))
+			respond(mirrorapi.Response(mirrorapi.Empty{}, mirrorapi.Errorf(kerr.UnsupportedVersion, "broker %d does not serve mirror operation %d", s.Config.NodeID, op)))
 		}
 	})
 }
@@ -66,15 +68,15 @@ func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond 
 func serve[Req, Resp any](body []byte, respond func(*protocol.MirrorResponse), handle func(Req, func(Resp, error))) {
 	var req Req
 	if json.Unmarshal(body, &req) != nil { // its error could quote a secret
-		respond(api.Response(api.Empty{}, api.Errorf(kerr.InvalidRequest, "the request is malformed")))
+		respond(mirrorapi.Response(mirrorapi.Empty{}, mirrorapi.Errorf(kerr.InvalidRequest, "the request is malformed")))
 		return
 	}
-	handle(req, func(resp Resp, err error) { respond(api.Response(resp, err)) })
+	handle(req, func(resp Resp, err error) { respond(mirrorapi.Response(resp, err)) })
 }
 
-func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
+func (s *Service) serveStatus(q mirrorapi.Query, done func(mirrorapi.Status, error)) {
 	s.whenApplied(q.Offset, func(err error) {
-		var status api.Status
+		var status mirrorapi.Status
 		m := s.mirrors[q.Mirror]
 		if m != nil {
 			status = m.status(slices.Sorted(slices.Values(q.Topics)))
@@ -92,11 +94,11 @@ func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
 	})
 }
 
-func (s *Service) serveCopyGroups(q api.Query, done func(api.CopiedGroups, error)) {
+func (s *Service) serveCopyGroups(q mirrorapi.Query, done func(mirrorapi.CopiedGroups, error)) {
 	s.whenApplied(q.Offset, func(err error) {
 		m, unusable := s.usable(q.Mirror)
 		if err = cmp.Or(err, unusable); err != nil {
-			done(api.CopiedGroups{}, err)
+			done(mirrorapi.CopiedGroups{}, err)
 			return
 		}
 		m.copyGroupsNow(q, done)
@@ -104,11 +106,11 @@ func (s *Service) serveCopyGroups(q api.Query, done func(api.CopiedGroups, error
 }
 
 func errUnknownMirror(name string) error {
-	return api.Errorf(kerr.ResourceNotFound, "mirror %q does not exist; ottla mirror list shows the mirrors", name)
+	return mirrorapi.Errorf(kerr.ResourceNotFound, "mirror %q does not exist; ottla mirror list shows the mirrors", name)
 }
 
 func invalid(format string, args ...any) error {
-	return api.Errorf(kerr.InvalidRequest, format, args...)
+	return mirrorapi.Errorf(kerr.InvalidRequest, format, args...)
 }
 
 // usable returns a mirror whose definition this broker can read.
@@ -124,14 +126,14 @@ func (s *Service) usable(name string) (*mirror, error) {
 }
 
 // definition returns the definition that a spec asks for, and the stored text that it replaces.
-func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, before string, err error) {
+func (s *Service) definition(spec mirrorapi.Spec, isNew bool) (def mirrorledger.Definition, before string, err error) {
 	switch {
 	case !validName.MatchString(spec.Mirror):
 		return def, "", invalid("mirror name %.120q is invalid; use up to 100 letters, digits, '.', '_' and '-'", spec.Mirror)
 	case isNew && s.mirrors[spec.Mirror] != nil:
 		return def, "", invalid("mirror %s already exists", spec.Mirror)
 	case isNew:
-		def = ledger.Definition{Groups: ".*", Connections: defaultConnections}
+		def = mirrorledger.Definition{Groups: ".*", Connections: defaultConnections}
 	default:
 		m, err := s.usable(spec.Mirror)
 		if err != nil {
@@ -155,7 +157,7 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 	def.SkipsHidden = *cmp.Or(spec.SkipsHidden, &def.SkipsHidden)
 	def.AcceptsDamage = def.AcceptsDamage || spec.AcceptsDamage
 	_, topicErr := def.TopicFilter()
-	_, groupErr := ledger.Pattern(def.Groups)
+	_, groupErr := mirrorledger.Pattern(def.Groups)
 	switch {
 	case len(def.Source) == 0 || slices.Contains(def.Source, ""):
 		err = invalid("the mirror needs the addresses of its source")
@@ -175,19 +177,19 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 
 // define creates or alters a mirror. It writes nothing unless the brokers, the source and every new topic
 // pass their checks.
-func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(api.Plan, error)) {
+func (s *Service) define(spec mirrorapi.Spec, isNew bool, principal string, done func(mirrorapi.Plan, error)) {
 	if m := s.mirrors[spec.Mirror]; spec.Failback && m != nil && m.def.Failback && !m.def.Closed {
 		isNew = false // an interrupted run goes on
 	}
 	def, before, err := s.definition(spec, isNew)
 	if err != nil {
-		done(api.Plan{}, err)
+		done(mirrorapi.Plan{}, err)
 		return
 	}
 	def.Failback = def.Failback || spec.Failback
 	back := &failback{s: s, mirror: spec.Mirror}
-	change := ledger.Change{Mirror: spec.Mirror, Before: before, ValidateOnly: true}
-	plan := api.Plan{AcceptsDamage: def.AcceptsDamage}
+	change := mirrorledger.Change{Mirror: spec.Mirror, Before: before, ValidateOnly: true}
+	plan := mirrorapi.Plan{AcceptsDamage: def.AcceptsDamage}
 	var l *link
 	var metadata *source.Metadata
 	var fresh []string
@@ -206,7 +208,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		func(next func(error)) {
 			l.Metadata(nil, func(m *source.Metadata, err error) {
 				if metadata = m; err != nil {
-					err = api.Errorf(kerr.BrokerNotAvailable, "broker %d cannot use the source; check --source and --source-config: %v",
+					err = mirrorapi.Errorf(kerr.BrokerNotAvailable, "broker %d cannot use the source; check --source and --source-config: %v",
 						s.Config.NodeID, l.explainClose(err))
 				}
 				next(err)
@@ -259,13 +261,13 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		},
 		func(next func(error)) {
 			for _, t := range change.Topics {
-				plan.Topics = append(plan.Topics, api.PlannedTopic{
+				plan.Topics = append(plan.Topics, mirrorapi.PlannedTopic{
 					Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, IsTiered: t.Settings[tieredSetting] != "",
 					WantedReplicas: s.wantedReplicas(metadata.Topics[t.Name]),
 				})
 			}
 			if def.ACLs {
-				change.ACLs = &ledger.ACLChange{} // the controller needs an authorizer too
+				change.ACLs = &mirrorledger.ACLChange{} // the controller needs an authorizer too
 			}
 			change.After, change.Topics, plan.Cuts = def.Text(), append(change.Topics, back.changes...), back.cuts
 			s.write(change, next)
@@ -310,23 +312,23 @@ func checkPatternSizes(expressions ...*string) error {
 		if e == nil {
 			continue
 		}
-		if len(*e) > ledger.MaxBytes {
-			return api.Errorf(kerr.InvalidRequest, "a pattern has more than %d bytes", ledger.MaxBytes)
+		if len(*e) > mirrorledger.MaxBytes {
+			return mirrorapi.Errorf(kerr.InvalidRequest, "a pattern has more than %d bytes", mirrorledger.MaxBytes)
 		}
 		if _, err := pattern.Size(*e); errors.Is(err, pattern.ErrTooLarge) {
-			return api.Errorf(kerr.InvalidRequest, "pattern %.40q: %v", *e, err)
+			return mirrorapi.Errorf(kerr.InvalidRequest, "pattern %.40q: %v", *e, err)
 		}
 	}
 	return nil
 }
 
 // planGroups lists the matching groups. With checksAccess, it fails for one that the mirror's user may not read.
-func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, checksAccess bool, plan *api.Plan, done func(error)) {
+func planGroups(l *link, metadata *source.Metadata, def mirrorledger.Definition, checksAccess bool, plan *mirrorapi.Plan, done func(error)) {
 	if def.Groups == "" {
 		done(nil)
 		return
 	}
-	selected, _ := ledger.Pattern(def.Groups)
+	selected, _ := mirrorledger.Pattern(def.Groups)
 	l.Groups(metadata, selected, func(groups []source.Group, err error) {
 		for _, g := range groups {
 			plan.Groups = append(plan.Groups, g.ID)
@@ -360,7 +362,7 @@ func (s *Service) checkBrokers(epochs map[int32]int64, skipsFenced bool, done fu
 			next(invalid("broker %d is down, so it is unknown whether it can enforce a mirror; start or unregister it", b.ID))
 			return
 		}
-		askBroker(s, b.ID, protocol.MirrorStatus, api.Query{}, statusTimeout, func(_ api.Status, err error) {
+		askBroker(s, b.ID, protocol.MirrorStatus, mirrorapi.Query{}, statusTimeout, func(_ mirrorapi.Status, err error) {
 			if errors.Is(err, rpc.ErrDisconnected) {
 				err = invalid("broker %d cannot enforce a mirror, because it runs Apache Kafka or an older Ottla; upgrade it first", b.ID)
 			}
@@ -379,15 +381,15 @@ func (s *Service) setPaused(name string, isPaused bool, principal string, done f
 	}
 	def := m.def
 	def.Paused = isPaused
-	change := ledger.Change{Mirror: name, Before: m.text, After: def.Text()}
-	for _, t := range m.topicsIn(ledger.Copying) {
+	change := mirrorledger.Change{Mirror: name, Before: m.text, After: def.Text()}
+	for _, t := range m.topicsIn(mirrorledger.Copying) {
 		if entry := t.Topic; !isPaused && len(entry.Stopped) > 0 {
 			entry.Stopped = nil
-			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+			change.Topics = append(change.Topics, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 		}
 	}
 	if !isPaused {
-		change.Topics = append(change.Topics, unsealed(m.topicsIn(ledger.Sealed))...)
+		change.Topics = append(change.Topics, unsealed(m.topicsIn(mirrorledger.Sealed))...)
 	}
 	s.write(change, func(err error) {
 		if err == nil {
@@ -409,23 +411,23 @@ func (s *Service) delete(name, principal string, done func(error)) {
 			done(err)
 			return
 		}
-		var removals []ledger.TopicChange
+		var removals []mirrorledger.TopicChange
 		for _, key := range slices.Sorted(maps.Keys(s.entries)) {
-			if topic, isTopic := ledger.TopicOf(key); isTopic {
-				if entry, err := ledger.ParseTopic(s.entries[key]); err == nil && entry.Mirror == name {
-					removals = append(removals, ledger.TopicChange{Name: topic, Before: s.entries[key]})
+			if topic, isTopic := mirrorledger.TopicOf(key); isTopic {
+				if entry, err := mirrorledger.ParseTopic(s.entries[key]); err == nil && entry.Mirror == name {
+					removals = append(removals, mirrorledger.TopicChange{Name: topic, Before: s.entries[key]})
 				}
 			}
 		}
 		// Closed first, so that a topic whose entry is gone is not mirrored again.
 		closed := m.def
 		closed.Closed = true
-		changes := []ledger.Change{{Mirror: name, Before: m.text, After: closed.Text()}}
+		changes := []mirrorledger.Change{{Mirror: name, Before: m.text, After: closed.Text()}}
 		for some := range slices.Chunk(removals, entriesPerWrite) {
-			changes = append(changes, ledger.Change{Mirror: name, Before: closed.Text(), After: closed.Text(), Topics: some})
+			changes = append(changes, mirrorledger.Change{Mirror: name, Before: closed.Text(), After: closed.Text(), Topics: some})
 		}
 		var steps []func(func(error))
-		for _, change := range append(changes, ledger.Change{Mirror: name, Before: closed.Text()}) {
+		for _, change := range append(changes, mirrorledger.Change{Mirror: name, Before: closed.Text()}) {
 			steps = append(steps, func(next func(error)) { s.write(change, next) })
 		}
 		steps = slices.Insert(steps, 1, m.dropACLs) // while the entries still say which topics were promoted
@@ -440,12 +442,12 @@ func (s *Service) delete(name, principal string, done func(error)) {
 
 func (m *mirror) checkDeletable(status clusterStatus) error {
 	for _, t := range sortedValues(m.topics) {
-		if t.Phase != ledger.Promoted {
+		if t.Phase != mirrorledger.Promoted {
 			return invalid("topic %s still belongs to mirror %s; keep it with ottla mirror promote or failover, "+
 				"or pause the mirror and delete the topic", t.name, m.name)
 		}
 		for _, p := range status.of(t) {
-			if p.State != api.Promoted || len(p.Open) > 0 || p.IsAborting {
+			if p.State != mirrorapi.Promoted || len(p.Open) > 0 || p.IsAborting {
 				return invalid("%s may still have open transactions of the source; try again when it has a leader and enough replicas", p.Name())
 			}
 			if state := t.local.Partitions[p.Partition]; t.IsFailback() && len(state.ISR) < len(state.Replicas) {

@@ -5,16 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 func TestLimitsOnPatterns(t *testing.T) {
 	for want, expression := range map[string]string{
 		"the limit is 5000":       strings.Repeat("(?:.?){999}", 10),
-		"a pattern has more than": strings.Repeat("a", ledger.MaxBytes+1),
+		"a pattern has more than": strings.Repeat("a", mirrorledger.MaxBytes+1),
 	} {
-		for field, spec := range map[string]api.Spec{
+		for field, spec := range map[string]mirrorapi.Spec{
 			"topics": {Topics: &expression}, "exclude": {Exclude: &expression}, "groups": {Groups: &expression},
 		} {
 			spec.Mirror = "m"

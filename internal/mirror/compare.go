@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 type reading struct {
 	m     *mirror
 	named []string // sorted; none means the whole mirror
-	def   ledger.Definition
+	def   mirrorledger.Definition
 	link  *link
 
 	metadata *source.Metadata // nil if the source was not read
@@ -52,17 +52,17 @@ func (m *mirror) newReading(named []string, purpose cutover.Purpose, quietMs int
 }
 
 // Plan compares the clusters of a mirror, and changes nothing. Any goroutine may call it.
-func (s *Service) Plan(req api.Cutover, done func(api.Comparison, error)) {
+func (s *Service) Plan(req mirrorapi.Cutover, done func(mirrorapi.Comparison, error)) {
 	s.queue.Post("plan", func() {
 		s.applyLatest()
 		s.plan(req, done)
 	})
 }
 
-func (s *Service) plan(req api.Cutover, done func(api.Comparison, error)) {
+func (s *Service) plan(req mirrorapi.Cutover, done func(mirrorapi.Comparison, error)) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
-		done(api.Comparison{}, err)
+		done(mirrorapi.Comparison{}, err)
 		return
 	}
 	purpose := cutover.Planning
@@ -77,7 +77,7 @@ func (s *Service) plan(req api.Cutover, done func(api.Comparison, error)) {
 		r.readTopics, r.readGroups, r.readWarnings,
 	}
 	inTurn(steps, func(err error) {
-		done(api.Comparison{Findings: cutover.Compare(&r.clusters), Groups: append([]api.Group{}, r.clusters.Groups...)}, err)
+		done(mirrorapi.Comparison{Findings: cutover.Compare(&r.clusters), Groups: append([]mirrorapi.Group{}, r.clusters.Groups...)}, err)
 	})
 }
 
@@ -131,7 +131,7 @@ func (r *reading) survey(done func(survey, error)) {
 		return
 	}
 	fresh := slices.DeleteFunc(r.m.freshTopics(r.metadata), func(name string) bool { return !r.isNamed(name) })
-	copying := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return t.Phase != ledger.Copying })
+	copying := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return t.Phase != mirrorledger.Copying })
 	r.m.s.surveyTopics(r.m.name, r.def, r.link, r.metadata, fresh, copying, func(found survey, err error) {
 		r.problems = found.problems
 		done(found, err)
@@ -203,9 +203,9 @@ func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.
 	d := cutover.Topic{
 		Name: t.name, State: cutover.Copying, Problem: errorText(r.problems[t.name]), Destination: status.of(t), Retention: r.m.s.pendingRetention(t),
 	}
-	if t.Phase == ledger.Promoted && t.Forced {
+	if t.Phase == mirrorledger.Promoted && t.Forced {
 		d.State = cutover.FailedOver
-	} else if t.Phase == ledger.Promoted {
+	} else if t.Phase == mirrorledger.Promoted {
 		d.State = cutover.Promoted
 	}
 	if r.metadata == nil {
@@ -261,7 +261,7 @@ func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
 		names = slices.DeleteFunc(slices.Collect(maps.Keys(r.metadata.Topics)), func(name string) bool { return !isMirrorable(name, r.metadata.Topics[name]) })
 	} else {
 		for key := range s.entries {
-			if name, isTopic := ledger.TopicOf(key); isTopic && r.m.entryOf(name) != nil {
+			if name, isTopic := mirrorledger.TopicOf(key); isTopic && r.m.entryOf(name) != nil {
 				names = append(names, name)
 			}
 		}
@@ -275,7 +275,7 @@ func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
 		d, entry := cutover.Topic{Name: name, Problem: errorText(r.problems[name])}, r.m.entryOf(name)
 		switch {
 		case r.m.topics[name] != nil: // it has been created since the reading began
-		case entry != nil && entry.Phase == ledger.Promoted && r.def.Closed:
+		case entry != nil && entry.Phase == mirrorledger.Promoted && r.def.Closed:
 			d.State = cutover.Deleted
 		case s.img.Topics.ByName(name) != nil:
 			d.State = cutover.Unrelated
@@ -301,8 +301,8 @@ func (r *reading) reservedTopics() (names []string) {
 }
 
 // entryOf returns the mirror's entry for a topic, which may have been deleted, or nil.
-func (m *mirror) entryOf(name string) *ledger.Topic {
-	if entry, err := ledger.ParseTopic(m.s.entries[ledger.TopicKey(name)]); err == nil && entry.Mirror == m.name {
+func (m *mirror) entryOf(name string) *mirrorledger.Topic {
+	if entry, err := mirrorledger.ParseTopic(m.s.entries[mirrorledger.TopicKey(name)]); err == nil && entry.Mirror == m.name {
 		return &entry
 	}
 	return nil
@@ -314,17 +314,17 @@ func (r *reading) readGroups(next func(error)) {
 		next(nil)
 		return
 	}
-	q := api.Query{Mirror: r.m.name, Topics: namesOf(r.topics), Offset: r.m.s.img.Provenance.Offset, Round: api.ReportOnly}
+	q := mirrorapi.Query{Mirror: r.m.name, Topics: namesOf(r.topics), Offset: r.m.s.img.Provenance.Offset, Round: mirrorapi.ReportOnly}
 	if r.clusters.Purpose == cutover.Promoting {
-		q.Round = api.CopyAndReport
+		q.Round = mirrorapi.CopyAndReport
 	}
 	r.askGroups(q, r.m.s.Env.Monotonic()+planPatience, next)
 }
 
 // askGroups retries for a plan until the deadline. A promotion makes another attempt instead.
-func (r *reading) askGroups(q api.Query, deadline time.Duration, next func(error)) {
+func (r *reading) askGroups(q mirrorapi.Query, deadline time.Duration, next func(error)) {
 	s := r.m.s
-	s.askCoordinators(q, copyGroupsTimeout, func(result api.CopiedGroups, err error) {
+	s.askCoordinators(q, copyGroupsTimeout, func(result mirrorapi.CopiedGroups, err error) {
 		if err != nil && r.clusters.Purpose == cutover.Planning && s.Env.Monotonic() < deadline {
 			s.queue.After(planRetry, "compare groups", func() { r.askGroups(q, deadline, next) })
 			return

@@ -12,12 +12,12 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/aclplan"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -25,18 +25,18 @@ import (
 // blocks one. It never fails: the comparison reports what is unknown.
 func (r *reading) readWarnings(done func(error)) {
 	reads := []func(func()){r.readExpiry}
-	if r.metadata != nil && slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != ledger.Promoted }) {
+	if r.metadata != nil && slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != mirrorledger.Promoted }) {
 		reads = append(reads, r.readStarts, r.readSettings, r.readGroupSettings, r.readUsers, r.readQuotas, r.readACLs)
 	}
 	source.Each(len(reads), 1, func(i int, next func(error)) { reads[i](func() { next(nil) }) }, done)
 }
 
 func (r *reading) noteUnchecked(remedy, format string, args ...any) {
-	r.clusters.Unchecked = append(r.clusters.Unchecked, api.Finding{Text: fmt.Sprintf(format, args...), Remedy: remedy})
+	r.clusters.Unchecked = append(r.clusters.Unchecked, mirrorapi.Finding{Text: fmt.Sprintf(format, args...), Remedy: remedy})
 }
 
 func (r *reading) noteUncheckedSettings(remedy, text string) {
-	r.clusters.Unchecked = append(r.clusters.Unchecked, api.Finding{Text: text, Remedy: remedy, IsAboutSettings: true})
+	r.clusters.Unchecked = append(r.clusters.Unchecked, mirrorapi.Finding{Text: text, Remedy: remedy, IsAboutSettings: true})
 }
 
 // whyUnread explains why the source has not listed something, for which it wants an operation on the cluster.
@@ -51,13 +51,13 @@ func whyUnread(err error, operation string) string {
 }
 
 func (r *reading) readExpiry(done func()) {
-	r.m.s.gatherWith(api.Query{Mirror: r.m.name, Topics: r.named, Expiry: true}, func(status clusterStatus) {
+	r.m.s.gatherWith(mirrorapi.Query{Mirror: r.m.name, Topics: r.named, Expiry: true}, func(status clusterStatus) {
 		for i, t := range r.topics {
 			for j, p := range status.of(t) {
 				described := &r.clusters.Topics[i].Destination[j]
 				described.Expiry = p.Expiry
 				described.TierError = p.TierError
-				if p.State == api.Offline && described.State != api.Offline && r.m.s.isTiered(t.name) {
+				if p.State == mirrorapi.Offline && described.State != mirrorapi.Offline && r.m.s.isTiered(t.name) {
 					described.TierError = "its leader has not finished the check"
 				}
 			}
@@ -82,7 +82,7 @@ func (r *reading) readStarts(done func()) {
 
 func (r *reading) readSettings(done func()) {
 	s := r.m.s
-	copying := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return t.Phase == ledger.Promoted })
+	copying := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return t.Phase == mirrorledger.Promoted })
 	r.link.Settings(r.metadata, namesOf(copying), nil /* keys */, func(all map[string]source.Settings, err error) {
 		if err != nil {
 			r.noteUncheckedSettings("try again", "the topics' settings were not compared: "+err.Error())
@@ -119,12 +119,12 @@ func newSetting(scope config.Scope, key, value string, isOwn bool) cutover.Setti
 // isComparable reports whether a difference in a topic's setting would tell an operator anything.
 func isComparable(s cutover.Setting) bool {
 	switch {
-	case slices.Contains(ledger.FollowedSettings, s.Key), strings.HasSuffix(s.Key, ".replication.throttled.replicas"):
+	case slices.Contains(mirrorledger.FollowedSettings, s.Key), strings.HasSuffix(s.Key, ".replication.throttled.replicas"):
 		return false
-	case slices.Contains(ledger.RetentionSettings, s.Key):
+	case slices.Contains(mirrorledger.RetentionSettings, s.Key):
 		return s.Invalid != ""
 	}
-	return s.IsOwn || slices.Contains(ledger.OverrideSettings, s.Key)
+	return s.IsOwn || slices.Contains(mirrorledger.OverrideSettings, s.Key)
 }
 
 func (r *reading) readGroupSettings(done func()) {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -20,13 +20,13 @@ import (
 // round on every broker.
 
 // askCoordinators sends a query to every broker, and fails unless that covers all of __consumer_offsets.
-func (s *Service) askCoordinators(q api.Query, timeout time.Duration, done func(api.CopiedGroups, error)) {
-	all, brokers := api.CopiedGroups{Epochs: map[int32]int32{}}, s.unfencedBrokers()
+func (s *Service) askCoordinators(q mirrorapi.Query, timeout time.Duration, done func(mirrorapi.CopiedGroups, error)) {
+	all, brokers := mirrorapi.CopiedGroups{Epochs: map[int32]int32{}}, s.unfencedBrokers()
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, timeout, func(copied api.CopiedGroups, err error) {
+		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, timeout, func(copied mirrorapi.CopiedGroups, err error) {
 			maps.Copy(all.Epochs, copied.Epochs)
 			all.InUse, all.Raised = append(all.InUse, copied.InUse...), append(all.Raised, copied.Raised...)
-			addReport := func(groups []api.Group, err error) {
+			addReport := func(groups []mirrorapi.Group, err error) {
 				all.Groups = append(all.Groups, groups...)
 				next(err)
 			}
@@ -44,7 +44,7 @@ func (s *Service) askCoordinators(q api.Query, timeout time.Duration, done func(
 				}
 			}
 		}
-		slices.SortFunc(all.Groups, func(a, b api.Group) int { return cmp.Compare(a.ID, b.ID) })
+		slices.SortFunc(all.Groups, func(a, b mirrorapi.Group) int { return cmp.Compare(a.ID, b.ID) })
 		done(all, err)
 	})
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
@@ -28,15 +28,15 @@ func (p *partition) cutFurther(fetched record.Batch) bool {
 	from := min(offset, cut.Offset-cut.Open)
 	entry := p.topic.Topic
 	entry.Cuts, entry.HasOldOffsets, entry.CreatedMs = slices.Clone(entry.Cuts), true, 0
-	entry.Cuts[p.name.Index] = ledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from, SourceEpoch: cut.SourceEpoch}
+	entry.Cuts[p.name.Index] = mirrorledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from, SourceEpoch: cut.SourceEpoch}
 	p.fail(fmt.Errorf("the records here differ from the source's before offset %d; setting aside those from offset %d on", p.end, offset))
-	p.m.write(p.m.def, []ledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) {}) // the next comparison retries
+	p.m.write(p.m.def, []mirrorledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) {}) // the next comparison retries
 	return true
 }
 
 // cutsWithin returns a topic's cuts, lowered to the ends of its logs. A log that was set aside whole is shorter than its
 // cut until it has been copied again, and a group beyond its end would skip the records that are written after a failover.
-func cutsWithin(t *topic, partitions []api.Partition) (cuts []ledger.Cut, isLower bool) {
+func cutsWithin(t *topic, partitions []mirrorapi.Partition) (cuts []mirrorledger.Cut, isLower bool) {
 	cuts = slices.Clone(t.Cuts)
 	for i, cut := range cuts {
 		if end := partitions[i].End; end >= 0 && end < cut.Offset {
@@ -60,19 +60,19 @@ func unfinishedCopies(topics []*topic, status clusterStatus) (notes []string) {
 }
 
 // origin returns how much of a promoted partition was copied, or nil if that is unknown.
-func (p *partition) origin() *api.Origin {
-	if p.topic.Phase != ledger.Promoted || len(p.topic.Ends) == 0 {
+func (p *partition) origin() *mirrorapi.Origin {
+	if p.topic.Phase != mirrorledger.Promoted || len(p.topic.Ends) == 0 {
 		return nil
 	}
 	if int(p.name.Index) >= len(p.topic.Ends) { // it was added later
-		return &api.Origin{SourceEpoch: -1}
+		return &mirrorapi.Origin{SourceEpoch: -1}
 	}
 	end, isKnown := p.replica.MirroredEnd()
 	if !isKnown {
 		return nil
 	}
 	stored := p.topic.Ends[p.name.Index]
-	origin := &api.Origin{End: end, FirstOpen: end, SourceEpoch: stored.SourceEpoch}
+	origin := &mirrorapi.Origin{End: end, FirstOpen: end, SourceEpoch: stored.SourceEpoch}
 	if stored.Offset >= 0 {
 		origin.FirstOpen = min(end, stored.Offset-stored.Open)
 	}
@@ -80,26 +80,26 @@ func (p *partition) origin() *api.Origin {
 }
 
 // recordEnds stores in the entry of a topic that is being promoted where its copied records end.
-func recordEnds(entry *ledger.Topic, t *topic, partitions []api.Partition) {
-	entry.Ends = make([]ledger.End, len(partitions))
+func recordEnds(entry *mirrorledger.Topic, t *topic, partitions []mirrorapi.Partition) {
+	entry.Ends = make([]mirrorledger.End, len(partitions))
 	for i, p := range partitions {
 		if p.End < 0 { // any later leader has a higher epoch
-			entry.Ends[i] = ledger.End{Offset: -1, LeaderEpoch: t.local.Partitions[i].LeaderEpoch, SourceEpoch: -1}
+			entry.Ends[i] = mirrorledger.End{Offset: -1, LeaderEpoch: t.local.Partitions[i].LeaderEpoch, SourceEpoch: -1}
 			continue
 		}
-		entry.Ends[i] = ledger.End{Offset: p.End, LeaderEpoch: p.LeaderEpoch, SourceEpoch: p.SourceEpoch}
+		entry.Ends[i] = mirrorledger.End{Offset: p.End, LeaderEpoch: p.LeaderEpoch, SourceEpoch: p.SourceEpoch}
 		if len(p.Open) > 0 {
-			entry.Ends[i].Open = p.End - slices.MinFunc(p.Open, func(a, b api.Transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) }).FirstOffset
+			entry.Ends[i].Open = p.End - slices.MinFunc(p.Open, func(a, b mirrorapi.Transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) }).FirstOffset
 		}
 	}
-	if len(entry.Text()) > ledger.MaxBytes {
+	if len(entry.Text()) > mirrorledger.MaxBytes {
 		entry.Ends = nil
 	}
 }
 
 // forReplicas returns what the replicas of a topic must know of its entry.
-func forReplicas(entry ledger.Topic) replica.MirrorTopic {
-	t := replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted}
+func forReplicas(entry mirrorledger.Topic) replica.MirrorTopic {
+	t := replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != mirrorledger.Promoted}
 	for _, end := range entry.Ends {
 		t.Ends = append(t.Ends, replica.MirrorEnd{Offset: end.Offset, LeaderEpoch: end.LeaderEpoch})
 	}

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -28,10 +28,10 @@ type failback struct {
 	lineage  lineage
 
 	settings map[string]source.Settings
-	origins  map[string][]api.Origin
-	tails    map[source.Partition][]api.Tail
-	changes  []ledger.TopicChange
-	cuts     []api.PlannedCut
+	origins  map[string][]mirrorapi.Origin
+	tails    map[source.Partition][]mirrorapi.Tail
+	changes  []mirrorledger.TopicChange
+	cuts     []mirrorapi.PlannedCut
 }
 
 // plan finds the changes. It changes nothing.
@@ -40,7 +40,7 @@ func (f *failback) plan(done func(error)) {
 		done(nil)
 		return
 	}
-	f.origins = map[string][]api.Origin{}
+	f.origins = map[string][]mirrorapi.Origin{}
 	for _, name := range f.topics {
 		if err := f.readOrigins(name); err != nil {
 			done(err)
@@ -51,7 +51,7 @@ func (f *failback) plan(done func(error)) {
 }
 
 func (f *failback) readSettings(done func(error)) {
-	f.link.Settings(f.metadata, f.topics, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
+	f.link.Settings(f.metadata, f.topics, slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings), func(all map[string]source.Settings, err error) {
 		f.settings = all
 		done(err)
 	})
@@ -85,13 +85,13 @@ func (f *failback) readRetained(done func(error)) {
 // readOrigins checks that the source's topic was promoted from the local one, and notes where.
 func (f *failback) readOrigins(name string) error {
 	s := f.s
-	local, text := s.img.Topics.ByName(name), s.entries[ledger.TopicKey(name)]
+	local, text := s.img.Topics.ByName(name), s.entries[mirrorledger.TopicKey(name)]
 	at, isMirrored := f.lineage[name]
 	if local == nil {
 		return invalid("topic %s has just been deleted here; try again", name)
 	}
 	isTiered, _ := strconv.ParseBool(s.img.Configs.Get(image.ResourceTopic, name)["remote.storage.enable"])
-	switch other, isReadOnly := ledger.ReadOnly(text, local.ID); {
+	switch other, isReadOnly := mirrorledger.ReadOnly(text, local.ID); {
 	case isReadOnly:
 		return invalid("topic %s belongs to mirror %s here; leave it out with --exclude", name, other)
 	case !isMirrored || !at.IsPromoted || at.mirror.ClusterID != s.ClusterID || at.SourceID != local.ID.String():
@@ -104,7 +104,7 @@ func (f *failback) readOrigins(name string) error {
 	}
 	for _, p := range at.Partitions[:len(local.Partitions)] {
 		switch {
-		case p.State == api.Offline:
+		case p.State == mirrorapi.Offline:
 			return invalid("%s has no leader at the source; try again", p.Name())
 		case p.Origin == nil:
 			return invalid("the source has not stored where %s was promoted, as happens for topics with many hundreds of partitions; "+
@@ -118,10 +118,10 @@ func (f *failback) readOrigins(name string) error {
 // gatherTails asks every replica that is up. One that is down checks its own log when it returns.
 func (f *failback) gatherTails(done func(error)) {
 	s := f.s
-	f.tails = map[source.Partition][]api.Tail{}
-	q, brokers := api.Query{Origins: f.origins, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
+	f.tails = map[source.Partition][]mirrorapi.Tail{}
+	q, brokers := mirrorapi.Query{Origins: f.origins, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status api.Status, err error) {
+		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status mirrorapi.Status, err error) {
 			for _, tail := range status.Tails {
 				name := source.Partition{Topic: tail.Topic, Index: tail.Partition}
 				f.tails[name] = append(f.tails[name], tail)
@@ -132,7 +132,7 @@ func (f *failback) gatherTails(done func(error)) {
 }
 
 // tails describes this broker's replicas of topics that are to fail back.
-func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ error) {
+func (s *Service) tails(origins map[string][]mirrorapi.Origin) (tails []mirrorapi.Tail, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(origins)) {
 		for i, origin := range origins[name] {
 			p, err := s.Replicas.Partition(replica.TopicPartition{Topic: name, Partition: int32(i)})
@@ -143,7 +143,7 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 			if log == nil {
 				continue
 			}
-			tail := api.Tail{
+			tail := mirrorapi.Tail{
 				Topic: name, Partition: int32(i), LeaderEpoch: -1, Start: log.StartOffset(), End: log.EndOffset(), CompactedTo: replica.CompactedTo(log),
 			}
 			tail.Common = max(min(origin.End, tail.End), 0)
@@ -154,7 +154,7 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 				tail.LeaderEpoch = epoch
 			}
 			for _, producer := range log.OpenTransactions() {
-				tail.Open = append(tail.Open, api.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
+				tail.Open = append(tail.Open, mirrorapi.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
 			}
 			tail.LacksStart = origin.Retained < min(tail.Start, tail.Common)
 			from := min(tail.Common, origin.FirstOpen)
@@ -172,7 +172,7 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 
 // needsWholeCopy reports whether a replica lacks earlier records: it has deleted them, or the records that it
 // gives up may have made its cleaner remove them.
-func needsWholeCopy(tail api.Tail, common, firstOpen int64) bool {
+func needsWholeCopy(tail mirrorapi.Tail, common, firstOpen int64) bool {
 	return tail.LacksStart || tail.End > common && tail.CompactedTo > firstOpen
 }
 
@@ -197,9 +197,9 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 		return err
 	}
 	// The source has written nothing before its promotion that the log here lacks.
-	entry := &ledger.Topic{
+	entry := &mirrorledger.Topic{
 		Mirror: f.mirror, ID: local.ID, SourceID: at.ID, CreatedMs: min(f.lineage[name].PromotedMs, s.nowMs()),
-		Phase: ledger.Copying, Retention: retention, HasOldOffsets: true,
+		Phase: mirrorledger.Copying, Retention: retention, HasOldOffsets: true,
 	}
 	highest := highestEpoch(at)
 	for i, origin := range f.origins[name] {
@@ -211,7 +211,7 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 			entry.CreatedMs = 0 // that does not hold for the records that were lost here
 		}
 		f.cuts, highest = append(f.cuts, cut), max(highest, local.Partitions[i].LeaderEpoch)
-		entry.Cuts = append(entry.Cuts, ledger.Cut{
+		entry.Cuts = append(entry.Cuts, mirrorledger.Cut{
 			Offset: cut.Common, Open: cut.Common - cut.FirstOpen, Whole: cut.Whole,
 			SourceEpoch: f.metadata.Leader(source.Partition{Topic: name, Index: int32(i)}).Epoch,
 		})
@@ -219,7 +219,7 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 	if entry.FirstEpoch = firstEpoch(highest); len(entry.Text()) > maxFailbackEntryBytes {
 		return invalid("topic %s has too many partitions to fail back; delete it here, or leave it out with --exclude", name)
 	}
-	change := ledger.TopicChange{Name: name, Before: s.entries[ledger.TopicKey(name)], After: entry, Settings: settings}
+	change := mirrorledger.TopicChange{Name: name, Before: s.entries[mirrorledger.TopicKey(name)], After: entry, Settings: settings}
 	if len(at.Leaders) > len(local.Partitions) {
 		change.Partitions = int32(len(at.Leaders))
 	}
@@ -227,8 +227,8 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 	return nil
 }
 
-func (f *failback) planCut(name source.Partition, origin api.Origin) (api.PlannedCut, error) {
-	leader := api.Tail{LeaderEpoch: -1}
+func (f *failback) planCut(name source.Partition, origin mirrorapi.Origin) (mirrorapi.PlannedCut, error) {
+	leader := mirrorapi.Tail{LeaderEpoch: -1}
 	for _, tail := range f.tails[name] {
 		if tail.LeaderEpoch > leader.LeaderEpoch {
 			leader = tail
@@ -236,17 +236,17 @@ func (f *failback) planCut(name source.Partition, origin api.Origin) (api.Planne
 	}
 	switch {
 	case leader.LeaderEpoch < 0:
-		return api.PlannedCut{}, invalid("%s has no leader here; try again", name)
+		return mirrorapi.PlannedCut{}, invalid("%s has no leader here; try again", name)
 	case len(leader.Open) > 0: // its producer could be told that it has committed
-		return api.PlannedCut{}, invalid("%s has an open transaction of producer %d here; stop that producer, and try again when the transaction has ended",
+		return mirrorapi.PlannedCut{}, invalid("%s has an open transaction of producer %d here; stop that producer, and try again when the transaction has ended",
 			name, leader.Open[0].ProducerID)
 	}
-	cut := api.PlannedCut{
+	cut := mirrorapi.PlannedCut{
 		Topic: name.Topic, Partition: name.Index, Start: leader.Start, Common: leader.Common, End: leader.End,
 		FirstOpen: max(min(origin.FirstOpen, leader.Common), 0),
 	}
-	cut.LacksStart = slices.ContainsFunc(f.tails[name], func(tail api.Tail) bool { return tail.LacksStart })
-	cut.Whole = slices.ContainsFunc(f.tails[name], func(tail api.Tail) bool { return needsWholeCopy(tail, cut.Common, cut.FirstOpen) })
+	cut.LacksStart = slices.ContainsFunc(f.tails[name], func(tail mirrorapi.Tail) bool { return tail.LacksStart })
+	cut.Whole = slices.ContainsFunc(f.tails[name], func(tail mirrorapi.Tail) bool { return needsWholeCopy(tail, cut.Common, cut.FirstOpen) })
 	return cut, nil
 }
 
@@ -254,7 +254,7 @@ func (f *failback) planCut(name source.Partition, origin api.Origin) (api.Planne
 func (f *failback) apply(text, principal string, done func(error)) {
 	const width = 16
 	source.Each(len(f.changes), width, func(i int, next func(error)) {
-		f.s.write(ledger.Change{Mirror: f.mirror, Before: text, After: text, Topics: f.changes[i : i+1]}, func(err error) {
+		f.s.write(mirrorledger.Change{Mirror: f.mirror, Before: text, After: text, Topics: f.changes[i : i+1]}, func(err error) {
 			if err != nil {
 				next(fmt.Errorf("topic %s may not have failed back; run the command again: %w", f.changes[i].Name, err))
 				return

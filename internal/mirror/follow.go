@@ -9,14 +9,14 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
 // survey is a comparison of a source's topics with this cluster's.
 type survey struct {
-	changes []ledger.TopicChange
+	changes []mirrorledger.TopicChange
 	// problems has the topics that cannot be followed. The other changes can still be made.
 	problems map[string]error
 }
@@ -36,7 +36,7 @@ func (s *Service) newTopics(mirror string, selects func(name string) bool, metad
 			continue
 		}
 		// A topic that an operator has deleted here is copied again, also if it was promoted for a rehearsal.
-		entry, err := ledger.ParseTopic(s.entries[ledger.TopicKey(name)])
+		entry, err := mirrorledger.ParseTopic(s.entries[mirrorledger.TopicKey(name)])
 		local := s.img.Topics.ByName(name)
 		if err != nil || entry.Mirror != mirror || local == nil || local.ID != entry.ID {
 			names = append(names, name)
@@ -47,19 +47,19 @@ func (s *Service) newTopics(mirror string, selects func(name string) bool, metad
 }
 
 // surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
-func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
+func (s *Service) surveyTopics(mirror string, def mirrorledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
 	result := survey{changes: onlyCopies(existing, metadata), problems: map[string]error{}}
 	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
 	names := slices.Clone(fresh)
 	for _, t := range existing {
 		names = append(names, t.name)
 	}
-	l.Settings(metadata, names, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings, ledger.OverrideSettings), func(all map[string]source.Settings, err error) {
+	l.Settings(metadata, names, slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings, mirrorledger.OverrideSettings), func(all map[string]source.Settings, err error) {
 		if err != nil {
 			done(result, err)
 			return
 		}
-		add := func(name string, change *ledger.TopicChange, err error) {
+		add := func(name string, change *mirrorledger.TopicChange, err error) {
 			if err != nil {
 				result.problems[name] = err
 			} else if change != nil {
@@ -80,19 +80,19 @@ func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, me
 
 // onlyCopies returns the changes that mark the topics which the source no longer has. A failover must still know
 // that once the source is unreachable.
-func onlyCopies(topics []*topic, metadata *source.Metadata) (changes []ledger.TopicChange) {
+func onlyCopies(topics []*topic, metadata *source.Metadata) (changes []mirrorledger.TopicChange) {
 	for _, t := range topics {
 		if entry := t.Topic; !t.IsOnlyCopy && errors.As(t.checkIdentity(metadata), new(lastingError)) {
 			entry.IsOnlyCopy = true
-			changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+			changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 		}
 	}
 	return changes
 }
 
-func (s *Service) creation(mirror string, def ledger.Definition, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+func (s *Service) creation(mirror string, def mirrorledger.Definition, name string, at *source.Topic, effective source.Settings) (*mirrorledger.TopicChange, error) {
 	if local := s.img.Topics.ByName(name); local != nil {
-		if other, isCopy := ledger.ReadOnly(s.entries[ledger.TopicKey(name)], local.ID); isCopy && other != mirror {
+		if other, isCopy := mirrorledger.ReadOnly(s.entries[mirrorledger.TopicKey(name)], local.ID); isCopy && other != mirror {
 			return nil, fmt.Errorf("topic %s exists here and belongs to mirror %s; leave it out with --exclude", name, other)
 		}
 	}
@@ -112,11 +112,11 @@ func (s *Service) creation(mirror string, def ledger.Definition, name string, at
 	addTiering(def, settings, nil)
 	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
 	factor := min(s.wantedReplicas(at), brokers, math.MaxInt16)
-	return &ledger.TopicChange{
-		Name: name, Before: s.entries[ledger.TopicKey(name)], Settings: settings,
+	return &mirrorledger.TopicChange{
+		Name: name, Before: s.entries[mirrorledger.TopicKey(name)], Settings: settings,
 		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
-		After: &ledger.Topic{
-			Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: ledger.Copying, Retention: retention, FirstEpoch: firstEpoch(highestEpoch(at)),
+		After: &mirrorledger.Topic{
+			Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: mirrorledger.Copying, Retention: retention, FirstEpoch: firstEpoch(highestEpoch(at)),
 			Overrides: overrides,
 		},
 	}, nil
@@ -128,7 +128,7 @@ func (s *Service) wantedReplicas(at *source.Topic) int {
 }
 
 // update returns the change that an existing topic needs, or nil.
-func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+func (s *Service) update(def mirrorledger.Definition, t *topic, at *source.Topic, effective source.Settings) (*mirrorledger.TopicChange, error) {
 	settings, retention, err := splitSettings(t.name, effective)
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effe
 	entry.Retention, entry.IsOnlyCopy, entry.Overrides = retention, false, overridesOf(effective)
 	set, unset := cutover.Overrides(entry.Overrides, t.Overrides, current)
 	maps.Copy(settings, set)
-	change := &ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings, Unset: unset}
+	change := &mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings, Unset: unset}
 	if len(at.Leaders) > len(t.local.Partitions) {
 		change.Partitions = int32(len(at.Leaders))
 	}
@@ -154,7 +154,7 @@ func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effe
 }
 
 // topicsIn returns the mirror's topics in a phase, sorted.
-func (m *mirror) topicsIn(phase ledger.Phase) []*topic {
+func (m *mirror) topicsIn(phase mirrorledger.Phase) []*topic {
 	var topics []*topic
 	for _, t := range m.topics {
 		if t.Phase == phase {
@@ -192,7 +192,7 @@ func (m *mirror) follow(metadata *source.Metadata, done func()) {
 		if isDenied {
 			fresh = m.freshTopics(metadata)
 		}
-		m.s.surveyTopics(m.name, def, l, metadata, fresh, m.topicsIn(ledger.Copying), func(found survey, err error) {
+		m.s.surveyTopics(m.name, def, l, metadata, fresh, m.topicsIn(mirrorledger.Copying), func(found survey, err error) {
 			m.applySurvey(def, found, func() {
 				m.setProblem("topics", firstOf(slices.Concat([]error{err}, sortedValues(found.problems), m.recreatedTopics(metadata))))
 				if len(fresh) == 0 || len(found.changes) == 0 {
@@ -208,7 +208,7 @@ func (m *mirror) follow(metadata *source.Metadata, done func()) {
 
 // recreatedTopics names the source's topics that the mirror cannot copy, because it has promoted an earlier one of that name.
 func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
-	for _, t := range m.topicsIn(ledger.Promoted) {
+	for _, t := range m.topicsIn(mirrorledger.Promoted) {
 		if !m.def.Closed && t.isRecreated(metadata) && m.selectsTopic(t.name) {
 			problems = append(problems, fmt.Errorf("the source has re-created topic %s, which is not copied; "+
 				"leave it out with --exclude, or, if the promotion was a rehearsal, delete the promoted topic", t.name))
@@ -219,7 +219,7 @@ func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
 
 // applySurvey makes each change by itself, so that one that the controller refuses holds up no other. It adds
 // those to the survey's problems.
-func (m *mirror) applySurvey(def ledger.Definition, found survey, done func()) {
+func (m *mirror) applySurvey(def mirrorledger.Definition, found survey, done func()) {
 	source.Each(len(found.changes), writesAtOnce, func(i int, next func(error)) {
 		change := found.changes[i]
 		m.write(def, found.changes[i:i+1], func(err error) {
@@ -257,7 +257,7 @@ func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Part
 
 // watchPromoted finds the promoted topics of which the source has more records than were copied.
 func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) {
-	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return !t.knowsItsEnd() || t.checkIdentity(metadata) != nil })
+	watched := slices.DeleteFunc(m.topicsIn(mirrorledger.Promoted), func(t *topic) bool { return !t.knowsItsEnd() || t.checkIdentity(metadata) != nil })
 	l.Offsets(metadata, partitionsOf(watched, metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
 		written := map[string]int64{}
 		for _, t := range watched {
@@ -274,7 +274,7 @@ func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) 
 
 // knowsItsEnd reports whether a topic is promoted, and its entry says how much of it was copied.
 func (t *topic) knowsItsEnd() bool {
-	return t.Phase == ledger.Promoted && (t.End >= 0 || len(t.Ends) > 0)
+	return t.Phase == mirrorledger.Promoted && (t.End >= 0 || len(t.Ends) > 0)
 }
 
 // offsetsLeftBehind returns how many more offsets the source has than were copied. It leaves out a partition

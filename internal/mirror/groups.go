@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -47,14 +47,14 @@ type groupCopy struct {
 	link    *link
 	topics  []string // none means all
 	rewrite bool
-	starts  api.Starts // of a raiseRound
+	starts  mirrorapi.Starts // of a raiseRound
 	// remote is set if a planRound reads the groups of another broker.
 	remote *remoteCoordinator
 
 	local   map[string]protocol.ListGroupsResponseListedGroup
 	groups  []*groupPair
-	leaders map[source.Partition]*api.Partition // as of the commits
-	result  api.CopiedGroups
+	leaders map[source.Partition]*mirrorapi.Partition // as of the commits
+	result  mirrorapi.CopiedGroups
 }
 
 // groupPair is a group in both clusters.
@@ -62,7 +62,7 @@ type groupPair struct {
 	source.Group
 	listings           []source.Group // at the source; two while the group changes its coordinator
 	isListed, isActive bool           // at the source
-	wasCopied          bool           // see api.Group
+	wasCopied          bool           // see mirrorapi.Group
 	theirs, ours       map[source.Partition]source.Commit
 	// unreadable is why the offsets of a side are unknown, and uncopied why a commit has failed.
 	unreadable, uncopied error
@@ -111,22 +111,22 @@ func (c *groupCopy) lastCopy(group string, t *topic, index int32) int64 {
 }
 
 // offset describes a group's offsets of a partition, given the source's.
-func (c *groupCopy) offset(g *groupPair, p source.Partition, theirs int64) api.GroupOffset {
-	o := api.GroupOffset{Topic: p.Topic, Partition: p.Index, Source: theirs, Destination: -1}
+func (c *groupCopy) offset(g *groupPair, p source.Partition, theirs int64) mirrorapi.GroupOffset {
+	o := mirrorapi.GroupOffset{Topic: p.Topic, Partition: p.Index, Source: theirs, Destination: -1}
 	local, exists := g.ours[p]
 	if t := c.m.topics[p.Topic]; exists && t != nil {
 		cut, _ := t.Cut(p.Index)
 		last := c.lastCopy(g.ID, t, p.Index)
 		o.Destination, o.Writer = local.Offset, cutover.Evidence{
 			Offset: local.Offset, LeaderEpoch: local.LeaderEpoch, LastCopy: last, IsRewound: 0 <= theirs && theirs < last,
-			IsUsed: c.local[g.ID].ProtocolType != "", IsFailback: t.IsFailback() && t.Phase != ledger.Promoted, Cut: cut.Offset, FirstEpoch: t.FirstEpoch,
+			IsUsed: c.local[g.ID].ProtocolType != "", IsFailback: t.IsFailback() && t.Phase != mirrorledger.Promoted, Cut: cut.Offset, FirstEpoch: t.FirstEpoch,
 		}.Writer()
 	}
 	return o
 }
 
 // runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
-func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) {
+func (m *mirror) runGroupCopy(c *groupCopy, done func(mirrorapi.CopiedGroups, error)) {
 	now := m.s.Env.Monotonic()
 	c.m, c.link, c.rewrite = m, m.link, c.kind == finalRound || now-m.groupsRewritten > rewriteInterval
 	c.run(func(err error) {
@@ -152,7 +152,7 @@ func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) 
 
 // copyGroupsNow runs the round that a query asks for. Rounds for the same topics never overlap, so an older offset
 // cannot overwrite a newer one.
-func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) {
+func (m *mirror) copyGroupsNow(q mirrorapi.Query, done func(mirrorapi.CopiedGroups, error)) {
 	c := &groupCopy{m: m, kind: finalRound, topics: slices.Sorted(slices.Values(q.Topics)), starts: q.Starts}
 	switch {
 	case q.Starts != nil: // its topics are sealed, and the running round may be waiting for a dead source
@@ -161,11 +161,11 @@ func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) 
 		return
 	case q.Rewind:
 		c.kind = rewindRound
-	case q.Round == api.ReportOnly:
+	case q.Round == mirrorapi.ReportOnly:
 		c.kind = planRound
 	}
 	run := func() {
-		m.runGroupCopy(c, func(result api.CopiedGroups, err error) {
+		m.runGroupCopy(c, func(result mirrorapi.CopiedGroups, err error) {
 			if q.Round == "" && c.kind == finalRound {
 				result, err = c.withoutReport(err)
 			}
@@ -182,7 +182,7 @@ func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) 
 
 // withoutReport returns the outcome of a final round for a broker before 0.6.0, which promotes unless the round fails
 // or names an active group.
-func (c *groupCopy) withoutReport(err error) (api.CopiedGroups, error) {
+func (c *groupCopy) withoutReport(err error) (mirrorapi.CopiedGroups, error) {
 	result := c.result
 	result.Groups = nil
 	for _, g := range c.groups {
@@ -191,7 +191,7 @@ func (c *groupCopy) withoutReport(err error) (api.CopiedGroups, error) {
 		}
 		for _, o := range c.describe(g).Offsets {
 			leader := c.leaders[source.Partition{Topic: o.Topic, Index: o.Partition}]
-			isLowered := leader != nil && leader.State == api.Copying && o.Destination == leader.HighWatermark
+			isLowered := leader != nil && leader.State == mirrorapi.Copying && o.Destination == leader.HighWatermark
 			if o.Source != o.Destination && cutover.MayOverwrite(o) && !isLowered {
 				err = cmp.Or(err, fmt.Errorf("the offset of group %q for %s-%d is not copied yet; if it has members here, stop them for a moment", g.ID, o.Topic, o.Partition))
 			}
@@ -273,7 +273,7 @@ func (c *groupCopy) run(done func(error)) {
 
 // copy copies the listed groups, and those that are missing from the list. isComplete says whether every broker has listed its groups.
 func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isComplete bool, done func(error)) {
-	c.leaders = map[source.Partition]*api.Partition{}
+	c.leaders = map[source.Partition]*mirrorapi.Partition{}
 	for i, g := range listed {
 		if i == 0 || g.ID != listed[i-1].ID {
 			c.groups = append(c.groups, &groupPair{Group: g, isListed: true})
@@ -420,11 +420,11 @@ func (c *groupCopy) commitAll(groups []*groupPair, done func(error)) {
 	})
 }
 
-func (c *groupCopy) commit(g *groupPair, leaders map[source.Partition]*api.Partition, done func(error)) {
+func (c *groupCopy) commit(g *groupPair, leaders map[source.Partition]*mirrorapi.Partition, done func(error)) {
 	commits := map[source.Partition]source.Commit{}
 	for name, commit := range g.theirs {
 		// The offsets of a partition that is not known to match the source may be those of other records.
-		if leader := leaders[name]; leader != nil && leader.State == api.Copying {
+		if leader := leaders[name]; leader != nil && leader.State == mirrorapi.Copying {
 			if commit.Offset = min(commit.Offset, leader.HighWatermark); c.needsCopy(g, name, commit) {
 				commits[name] = commit
 			}
@@ -464,11 +464,11 @@ func (c *groupCopy) report(metadata *source.Metadata, listed []source.Group, don
 	})
 }
 
-func (c *groupCopy) describe(g *groupPair) api.Group {
-	d := api.Group{
+func (c *groupCopy) describe(g *groupPair) mirrorapi.Group {
+	d := mirrorapi.Group{
 		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, WasCopied: g.wasCopied, IsActive: g.isActive,
 		IsCommitting: c.m.copied[g.ID].activity.isCommitting(c.m.s.nowMs()), IsInUse: c.hasMembers(g.ID),
-		Unreadable: errorText(g.unreadable), Uncopied: errorText(g.uncopied), Offsets: []api.GroupOffset{},
+		Unreadable: errorText(g.unreadable), Uncopied: errorText(g.uncopied), Offsets: []mirrorapi.GroupOffset{},
 	}
 	names := slices.AppendSeq(slices.Collect(maps.Keys(g.theirs)), maps.Keys(g.ours))
 	slices.SortFunc(names, source.Partition.Compare)

@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -35,8 +35,8 @@ type lineage map[string]ancestry
 
 // ancestry is a mirror topic of the source, with its mirror.
 type ancestry struct {
-	*api.Topic
-	mirror *api.Mirror
+	*mirrorapi.Topic
+	mirror *mirrorapi.Mirror
 }
 
 // readLineage asks the source for its mirrors. Only an Ottla mirror makes topics with such high leader epochs,
@@ -48,10 +48,10 @@ func (s *Service) readLineage(l *link, metadata *source.Metadata, topics []strin
 	}
 	addr := metadata.Addresses()[0]
 	client := l.Dial(addr)
-	client.Send(api.Request(protocol.MirrorDescribe, api.Name{}), 0, statusTimeout+source.RequestTimeout, func(resp protocol.Response, err error) {
+	client.Send(mirrorapi.Request(protocol.MirrorDescribe, mirrorapi.Name{}), 0, statusTimeout+source.RequestTimeout, func(resp protocol.Response, err error) {
 		s.queue.Post("source's mirrors", func() {
 			client.Close()
-			mirrors, err := api.Result[[]api.Mirror](resp, err)
+			mirrors, err := mirrorapi.Result[[]mirrorapi.Mirror](resp, err)
 			if err != nil && isNeeded {
 				done(nil, fmt.Errorf("source broker %s does not describe its mirrors; a failback needs an Ottla source, and Describe on that cluster: %w", addr, err))
 				return

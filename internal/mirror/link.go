@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security"
@@ -40,7 +40,7 @@ func (l *link) explainClose(err error) error {
 }
 
 // openLink resolves the client settings and loads the files that they name, in a background job.
-func (s *Service) openLink(name string, def ledger.Definition, done func(*link, error)) {
+func (s *Service) openLink(name string, def mirrorledger.Definition, done func(*link, error)) {
 	s.Env.Go("open mirror source", func() {
 		properties, err := resolve(def.Client, s.Config)
 		var client *security.Client

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
@@ -19,7 +19,7 @@ const minRetry = 100 * time.Millisecond
 
 // topic is a local topic with its entry in the ledger.
 type topic struct {
-	ledger.Topic
+	mirrorledger.Topic
 	name  string
 	text  string // the entry as it is stored
 	local *image.Topic
@@ -32,7 +32,7 @@ type mirror struct {
 	logger *slog.Logger
 
 	text         string // the definition as it is stored
-	def          ledger.Definition
+	def          mirrorledger.Definition
 	selectsTopic func(name string) bool
 	groupPattern *regexp.Regexp
 	unreadable   error // why the definition cannot be used
@@ -159,10 +159,10 @@ func (m *mirror) apply(text string, topics map[string]*topic) {
 func (m *mirror) applyDefinition(text string) {
 	old := m.def
 	m.text = text
-	if m.def, m.unreadable = ledger.ParseDefinition(text); m.unreadable == nil {
+	if m.def, m.unreadable = mirrorledger.ParseDefinition(text); m.unreadable == nil {
 		var topicErr, groupErr error
 		m.selectsTopic, topicErr = m.def.TopicFilter()
-		m.groupPattern, groupErr = ledger.Pattern(m.def.Groups)
+		m.groupPattern, groupErr = mirrorledger.Pattern(m.def.Groups)
 		m.unreadable = errors.Join(topicErr, groupErr)
 	}
 	if m.def.Paused || !sameLink(old, m.def) {
@@ -177,7 +177,7 @@ func (m *mirror) applyDefinition(text string) {
 	m.refreshIn(0)
 }
 
-func sameLink(a, b ledger.Definition) bool {
+func sameLink(a, b mirrorledger.Definition) bool {
 	return slices.Equal(a.Source, b.Source) && maps.Equal(a.Client, b.Client) && a.Connections == b.Connections && a.ClusterID == b.ClusterID
 }
 
@@ -186,7 +186,7 @@ func (m *mirror) isRunning() bool { return !m.closed && m.unreadable == nil && !
 // isCopying reports whether the mirror takes the source's records and offsets for a topic.
 func (m *mirror) isCopying(name string) bool {
 	t := m.topics[name]
-	return t != nil && t.Phase == ledger.Copying && m.isRunning()
+	return t != nil && t.Phase == mirrorledger.Copying && m.isRunning()
 }
 
 func (m *mirror) disconnect() {
@@ -212,7 +212,7 @@ func (m *mirror) tick() {
 	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
 		m.runGroupCopy(&groupCopy{}, nil)
 	}
-	if m.def.Groups == "" || len(m.topicsIn(ledger.Copying)) == 0 {
+	if m.def.Groups == "" || len(m.topicsIn(mirrorledger.Copying)) == 0 {
 		m.groupsCopied = m.s.Env.Monotonic()
 	}
 	if m.def.Failback {
@@ -220,7 +220,7 @@ func (m *mirror) tick() {
 	}
 	m.tickACLs()
 	var unfinished error
-	if sealed := m.topicsIn(ledger.Sealed); len(sealed) > 0 {
+	if sealed := m.topicsIn(mirrorledger.Sealed); len(sealed) > 0 {
 		unfinished = errors.New("topic " + sealed[0].name + " is neither copied nor writable; run ottla mirror promote or failover again, or resume to go on copying")
 	}
 	m.setProblem("promotion", unfinished)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
@@ -15,7 +15,7 @@ import (
 var shellStar = regexp.MustCompile(`([\w-])\*`)
 
 // whyNoTopics says what to change in a definition that selects no topic to copy.
-func whyNoTopics(def ledger.Definition, metadata *source.Metadata) string {
+func whyNoTopics(def mirrorledger.Definition, metadata *source.Metadata) string {
 	firstMatch := func(expression string) string {
 		def.Topics = expression
 		selects, err := def.TopicFilter()

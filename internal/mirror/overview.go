@@ -3,7 +3,7 @@ package mirror
 import (
 	"cmp"
 
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 )
 
 // Overview is one broker's part of a mirror, summed up by topic.
@@ -58,7 +58,7 @@ func (s *Service) Overviews(done func(map[string]Overview)) {
 				if one.State, one.Cause = p.state(); one.Cause != "" {
 					one.Cause = p.name.String() + ": " + one.Cause
 				}
-				if p.topic.Phase != ledger.Promoted {
+				if p.topic.Phase != mirrorledger.Promoted {
 					one.Lag, one.LagMs = p.lag(one.State, now)
 				}
 				sum := o.Topics[p.name.Topic]

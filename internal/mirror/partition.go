@@ -10,8 +10,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/deletions"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
@@ -98,7 +98,7 @@ func (p *partition) setTopic(t *topic) {
 func (p *partition) stoppedBy() string { return cmp.Or(p.topic.StopCause(p.name.Index), p.stopCause) }
 
 func (p *partition) wantsRecords() bool {
-	return !p.isRemoved && p.topic.Phase == ledger.Copying && p.m.isRunning() && p.stoppedBy() == ""
+	return !p.isRemoved && p.topic.Phase == mirrorledger.Copying && p.m.isRunning() && p.stoppedBy() == ""
 }
 
 func (p *partition) isWaiting() bool {
@@ -147,17 +147,17 @@ func (p *partition) stop(format string, args ...any) {
 }
 
 func (p *partition) storeStop() {
-	if p.stopCause == "" || p.isStoring || p.topic.Phase != ledger.Copying {
+	if p.stopCause == "" || p.isStoring || p.topic.Phase != mirrorledger.Copying {
 		return
 	}
 	entry := p.topic.Topic
 	entry.Stopped = map[int32]string{p.name.Index: p.stopCause}
 	if len(p.topic.Stopped) >= maxStoppedPartitions {
-		entry.Stopped = map[int32]string{ledger.AllPartitions: fmt.Sprintf("more than %d partitions of the topic have stopped", maxStoppedPartitions)}
+		entry.Stopped = map[int32]string{mirrorledger.AllPartitions: fmt.Sprintf("more than %d partitions of the topic have stopped", maxStoppedPartitions)}
 	}
 	maps.Copy(entry.Stopped, p.topic.Stopped)
 	p.isStoring = true
-	p.m.write(p.m.def, []ledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) { p.isStoring = false })
+	p.m.write(p.m.def, []mirrorledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) { p.isStoring = false })
 }
 
 func (p *partition) tick() {
@@ -460,7 +460,7 @@ func (p *partition) openTransactions(log replica.Log) (open []replica.Producer) 
 	copiedTo := cut.Offset
 	if end, isKnown := p.replica.MirroredEnd(); isCut && isKnown {
 		copiedTo = end
-	} else if isCut && p.topic.Phase != ledger.Promoted {
+	} else if isCut && p.topic.Phase != mirrorledger.Promoted {
 		copiedTo = log.EndOffset()
 	}
 	for _, producer := range log.OpenTransactions() {
@@ -474,7 +474,7 @@ func (p *partition) openTransactions(log replica.Log) (open []replica.Producer) 
 // settle aborts the source's open transactions in a promoted partition, since no coordinator here knows
 // them. Every new leader checks, because it may lack the markers of its predecessor.
 func (p *partition) settle() {
-	if p.isSettled() || p.topic.Phase != ledger.Promoted {
+	if p.isSettled() || p.topic.Phase != mirrorledger.Promoted {
 		return
 	}
 	log := p.replica.Log()

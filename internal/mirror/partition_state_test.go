@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -22,7 +22,7 @@ func (s *sentRequests) Send(_ *rpc.Context, req protocol.Request, _ int16, _ fun
 
 func brokenPartition(o Options, log *strings.Builder, breakIt func(*partition)) *partition {
 	m := &mirror{s: &Service{Options: o}, name: "m", logger: slog.New(slog.NewTextHandler(log, nil))}
-	p := &partition{m: m, name: source.Partition{Topic: "t", Index: 1}, topic: &topic{Topic: ledger.Topic{Phase: ledger.Copying}}}
+	p := &partition{m: m, name: source.Partition{Topic: "t", Index: 1}, topic: &topic{Topic: mirrorledger.Topic{Phase: mirrorledger.Copying}}}
 	breakIt(p)
 	return p
 }
@@ -37,13 +37,13 @@ func TestViolationStopsOnlyItsPartition(t *testing.T) {
 		p := brokenPartition(Options{Controller: &sent}, &log, breakIt)
 		p.checkInvariants()
 		p.checkInvariants()
-		if state, cause := p.state(); state != api.Stopped || !strings.Contains(cause, want) || p.wantsRecords() {
+		if state, cause := p.state(); state != mirrorapi.Stopped || !strings.Contains(cause, want) || p.wantsRecords() {
 			t.Errorf("the partition is %s because of %q, want %q", state, cause, want)
 		}
 		if strings.Count(log.String(), "level=ERROR") != 1 || len(sent) != 1 {
 			t.Fatalf("want one error and one write, got %d writes and:\n%s", len(sent), log.String())
 		}
-		var change ledger.Change
+		var change mirrorledger.Change
 		if err := json.Unmarshal(sent[0].(*protocol.MirrorRequest).Body, &change); err != nil {
 			t.Fatal(err)
 		}

@@ -11,10 +11,10 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -32,10 +32,10 @@ type peerKey struct {
 }
 
 // askBroker sends a query to a broker, which may be this one. done runs on the queue.
-func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q api.Query, timeout time.Duration, done func(T, error)) {
+func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q mirrorapi.Query, timeout time.Duration, done func(T, error)) {
 	finish := func(resp protocol.Response, err error) {
 		s.queue.Post("peer response", func() {
-			result, err := api.Result[T](resp, err)
+			result, err := mirrorapi.Result[T](resp, err)
 			if err != nil {
 				err = fmt.Errorf("broker %d: %w", id, err)
 			}
@@ -43,10 +43,10 @@ func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q api.Query, t
 		})
 	}
 	if id == s.Config.NodeID {
-		s.Handle(&rpc.Context{}, api.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
+		s.Handle(&rpc.Context{}, mirrorapi.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
 		return
 	}
-	s.peer(peerKey{id, op, q.Starts != nil}).Send(api.Request(op, q), 0, timeout, finish)
+	s.peer(peerKey{id, op, q.Starts != nil}).Send(mirrorapi.Request(op, q), 0, timeout, finish)
 }
 
 func (s *Service) peer(key peerKey) *rpc.Client {
@@ -84,7 +84,7 @@ func (s *Service) unfencedBrokers() []*image.Broker {
 
 // clusterStatus is the status of a mirror on all unfenced brokers.
 type clusterStatus struct {
-	partitions map[source.Partition]*api.Partition
+	partitions map[source.Partition]*mirrorapi.Partition
 	problems   []string
 	committing bool
 	// offsetsAgeMs is the age of the oldest copy of group offsets.
@@ -94,15 +94,15 @@ type clusterStatus struct {
 
 // gather asks the brokers for their statuses, as of this broker's metadata or later.
 func (s *Service) gather(mirror string, topics []string, done func(clusterStatus)) {
-	s.gatherWith(api.Query{Mirror: mirror, Topics: topics}, done)
+	s.gatherWith(mirrorapi.Query{Mirror: mirror, Topics: topics}, done)
 }
 
-func (s *Service) gatherWith(q api.Query, done func(clusterStatus)) {
-	all := clusterStatus{partitions: map[source.Partition]*api.Partition{}}
+func (s *Service) gatherWith(q mirrorapi.Query, done func(clusterStatus)) {
+	all := clusterStatus{partitions: map[source.Partition]*mirrorapi.Partition{}}
 	brokers := s.unfencedBrokers()
 	q.Offset = s.img.Provenance.Offset
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status api.Status, err error) {
+		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status mirrorapi.Status, err error) {
 			for i := range status.Partitions {
 				p := &status.Partitions[i]
 				name := source.Partition{Topic: p.Topic, Index: p.Partition}
@@ -122,11 +122,11 @@ func (s *Service) gatherWith(q api.Query, done func(clusterStatus)) {
 }
 
 // of returns the status of each partition of a topic.
-func (c clusterStatus) of(t *topic) []api.Partition {
-	all := make([]api.Partition, len(t.local.Partitions))
+func (c clusterStatus) of(t *topic) []mirrorapi.Partition {
+	all := make([]mirrorapi.Partition, len(t.local.Partitions))
 	for i := range all {
-		all[i] = api.Partition{
-			Topic: t.name, Partition: int32(i), State: api.Offline, Cause: "no leader has reported", Leader: -1, LeaderEpoch: -1,
+		all[i] = mirrorapi.Partition{
+			Topic: t.name, Partition: int32(i), State: mirrorapi.Offline, Cause: "no leader has reported", Leader: -1, LeaderEpoch: -1,
 			Start: -1, HighWatermark: -1, End: -1, SourceEnd: -1, Lag: -1, LagMs: -1, IdleMs: -1, LastProducer: -1, SourceEpoch: -1,
 		}
 		if p := c.partitions[source.Partition{Topic: t.name, Index: int32(i)}]; p != nil {
@@ -137,22 +137,22 @@ func (c clusterStatus) of(t *topic) []api.Partition {
 }
 
 // write changes topics of a mirror whose definition is still def.
-func (m *mirror) write(def ledger.Definition, topics []ledger.TopicChange, done func(error)) {
-	m.s.write(ledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Topics: topics}, done)
+func (m *mirror) write(def mirrorledger.Definition, topics []mirrorledger.TopicChange, done func(error)) {
+	m.s.write(mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Topics: topics}, done)
 }
 
 // write sends a change to the controller, and calls done once this broker has applied it.
-func (s *Service) write(change ledger.Change, done func(error)) {
-	s.Controller.Send(nil, api.Request(protocol.MirrorWrite, change), 0, func(resp protocol.Response, err error) {
+func (s *Service) write(change mirrorledger.Change, done func(error)) {
+	s.Controller.Send(nil, mirrorapi.Request(protocol.MirrorWrite, change), 0, func(resp protocol.Response, err error) {
 		s.queue.Post("mirror written", func() {
-			written, err := api.Result[ledger.Written](resp, err)
+			written, err := mirrorapi.Result[mirrorledger.Written](resp, err)
 			switch {
 			case err == nil:
 				s.whenApplied(written.Offset, done)
-			case errors.As(err, new(*api.Error)):
+			case errors.As(err, new(*mirrorapi.Error)):
 				done(err)
 			default:
-				done(api.Errorf(kerr.RequestTimedOut, "%v; check the controllers, which must run a release with mirroring", err))
+				done(mirrorapi.Errorf(kerr.RequestTimedOut, "%v; check the controllers, which must run a release with mirroring", err))
 			}
 		})
 	})

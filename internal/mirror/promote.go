@@ -10,10 +10,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // maxPromotedTopics keeps a promotion, with three records for each topic, within one batch.
@@ -25,36 +25,36 @@ var errWaiting = errors.New("the promotion must wait")
 // promotion is one attempt to promote topics. All that it achieves is in the ledger, so any broker can
 // make the next attempt.
 type promotion struct {
-	api.Promotion
+	mirrorapi.Promotion
 	// reading is what a planned promotion has seen, before it seals the topics.
 	*reading
 	principal string
-	progress  api.Progress
-	starts    api.Starts // to which a failover has raised the group offsets
+	progress  mirrorapi.Progress
+	starts    mirrorapi.Starts // to which a failover has raised the group offsets
 
 	copying []*topic // those to seal
 	// incomplete has the topics for which the operator has accepted that records are missing.
 	incomplete map[string]bool
 }
 
-func (s *Service) promote(req api.Promotion, principal string, done func(api.Progress, error)) {
+func (s *Service) promote(req mirrorapi.Promotion, principal string, done func(mirrorapi.Progress, error)) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
-		done(api.Progress{}, err)
+		done(mirrorapi.Progress{}, err)
 		return
 	}
 	purpose := cutover.Promoting
 	if req.Force {
 		purpose = cutover.FailingOver
 	}
-	p := &promotion{Promotion: req, reading: m.newReading(req.Topics, purpose, req.QuietMs), principal: principal, starts: api.Starts{}}
-	p.copying = p.selected(ledger.Copying)
+	p := &promotion{Promotion: req, reading: m.newReading(req.Topics, purpose, req.QuietMs), principal: principal, starts: mirrorapi.Starts{}}
+	p.copying = p.selected(mirrorledger.Copying)
 	if err := p.check(); err != nil {
-		done(api.Progress{}, err)
+		done(mirrorapi.Progress{}, err)
 		return
 	}
 	var steps []func(func(error))
-	sealed := p.selected(ledger.Sealed)
+	sealed := p.selected(mirrorledger.Sealed)
 	switch old := slices.DeleteFunc(slices.Concat(p.copying, sealed), func(t *topic) bool { return !t.HasOldOffsets }); {
 	case len(old) > 0:
 		steps = append(steps, func(next func(error)) {
@@ -73,12 +73,12 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 	inTurn(append(steps, p.finish), func(err error) {
 		if err != nil && !errors.Is(err, errWaiting) {
 			if errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.As(err, new(refusal)) {
-				done(api.Progress{}, err)
+				done(mirrorapi.Progress{}, err)
 				return
 			}
 			p.waitFor("%v", err)
 		}
-		p.progress.Done = err == nil && len(p.selected(ledger.Copying))+len(p.selected(ledger.Sealed)) == 0
+		p.progress.Done = err == nil && len(p.selected(mirrorledger.Copying))+len(p.selected(mirrorledger.Sealed)) == 0
 		done(p.progress, nil)
 	})
 }
@@ -88,11 +88,11 @@ func (p *promotion) check() error {
 		return err
 	}
 	for _, kind := range p.Accept {
-		if !slices.Contains(api.BlockingKinds, kind) {
-			return invalid("%.40q is no kind of finding that blocks a promotion; use one of %s", kind, api.BlockingKinds)
+		if !slices.Contains(mirrorapi.BlockingKinds, kind) {
+			return invalid("%.40q is no kind of finding that blocks a promotion; use one of %s", kind, mirrorapi.BlockingKinds)
 		}
 	}
-	if n := len(p.copying) + len(p.selected(ledger.Sealed)); n > maxPromotedTopics {
+	if n := len(p.copying) + len(p.selected(mirrorledger.Sealed)); n > maxPromotedTopics {
 		return invalid("%d topics cannot be promoted at once; name up to %d with --topic", n, maxPromotedTopics)
 	}
 	if p.Force {
@@ -102,7 +102,7 @@ func (p *promotion) check() error {
 		return invalid("mirror %s is paused; resume it, or use ottla mirror failover", p.Mirror)
 	}
 	for _, t := range p.copying {
-		if len(t.Stopped) > 0 && !slices.Contains(p.Accept, api.KindTopics) {
+		if len(t.Stopped) > 0 && !slices.Contains(p.Accept, mirrorapi.KindTopics) {
 			return invalid("topic %s has stopped, so it cannot catch up: %s; ottla mirror failover keeps it as it is", t.name, sortedValues(t.Stopped)[0])
 		}
 	}
@@ -110,7 +110,7 @@ func (p *promotion) check() error {
 }
 
 // selected returns the requested topics that are in a phase.
-func (p *promotion) selected(phase ledger.Phase) []*topic {
+func (p *promotion) selected(phase mirrorledger.Phase) []*topic {
 	return slices.DeleteFunc(p.m.topicsIn(phase), func(t *topic) bool { return !p.isNamed(t.name) })
 }
 
@@ -201,7 +201,7 @@ func (p *promotion) announce(next func(error)) {
 	p.progress.Unread = p.clusters.Unread
 	p.progress.Findings = cutover.Compare(&p.clusters)
 	p.progress.IsAnnouncement = p.Announce && len(p.copying) > 0 &&
-		slices.ContainsFunc(p.progress.Findings, func(f api.Finding) bool { return f.Kind == api.KindRetention })
+		slices.ContainsFunc(p.progress.Findings, func(f mirrorapi.Finding) bool { return f.Kind == mirrorapi.KindRetention })
 	if p.progress.IsAnnouncement {
 		p.waitFor("the retention would delete records")
 	}
@@ -231,11 +231,11 @@ func (p *promotion) seal(next func(error)) {
 	for name, end := range p.highWatermarks {
 		sums[name.Topic] += end
 	}
-	var changes []ledger.TopicChange
+	var changes []mirrorledger.TopicChange
 	for _, t := range p.copying {
 		entry := t.Topic
-		entry.Phase, entry.Forced, entry.End = ledger.Sealed, p.Force || p.incomplete[t.name], sums[t.name]
-		changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+		entry.Phase, entry.Forced, entry.End = mirrorledger.Sealed, p.Force || p.incomplete[t.name], sums[t.name]
+		changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 	}
 	if len(changes) == 0 {
 		next(nil)
@@ -246,13 +246,13 @@ func (p *promotion) seal(next func(error)) {
 
 // finish makes the sealed topics writable in one batch, once no broker copies records or offsets for them.
 func (p *promotion) finish(next func(error)) {
-	m, sealed := p.m, p.selected(ledger.Sealed)
+	m, sealed := p.m, p.selected(mirrorledger.Sealed)
 	before, def := m.text, m.def
 	if !def.Closed && len(p.Topics) == 0 { // nothing is left to pause, and the source must be watched for late writes
 		def.Closed, def.Paused = true, false
 	}
 	if len(sealed) == 0 {
-		m.s.write(ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}, next)
+		m.s.write(mirrorledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}, next)
 		return
 	}
 	m.s.gather(p.Mirror, namesOf(sealed), func(status clusterStatus) {
@@ -263,14 +263,14 @@ func (p *promotion) finish(next func(error)) {
 		if status.committing {
 			p.waitFor("copied records or group offsets are being written")
 		}
-		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
-		var partitions []api.Partition
-		var shortened []ledger.TopicChange
+		change := mirrorledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
+		var partitions []mirrorapi.Partition
+		var shortened []mirrorledger.TopicChange
 		var stopped, unlimited []string
 		var isForced, hasMoved bool
 		for _, t := range sealed {
 			entry, own := t.Topic, status.of(t)
-			entry.Phase, entry.Stopped, entry.Forced, entry.End = ledger.Promoted, nil, t.Forced || p.Force, sumOfEnds(own)
+			entry.Phase, entry.Stopped, entry.Forced, entry.End = mirrorledger.Promoted, nil, t.Forced || p.Force, sumOfEnds(own)
 			entry.PromotedMs = m.s.nowMs()
 			if recordEnds(&entry, t, own); !entry.Forced && entry.End < 0 {
 				p.waitFor("a partition of topic %s has no leader", t.name)
@@ -284,7 +284,7 @@ func (p *promotion) finish(next func(error)) {
 			if cuts, isLower := cutsWithin(t, own); isLower {
 				lowered := t.Topic // stays sealed, or its log could move past the lowered offsets
 				lowered.Cuts, lowered.HasOldOffsets = cuts, true
-				shortened = append(shortened, ledger.TopicChange{Name: t.name, Before: t.text, After: &lowered})
+				shortened = append(shortened, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &lowered})
 			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
@@ -300,7 +300,7 @@ func (p *promotion) finish(next func(error)) {
 			settings := map[string]string{}
 			maps.Copy(settings, retention)
 			maps.Copy(settings, p.deferred[t.name])
-			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings})
+			change.Topics = append(change.Topics, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings})
 		}
 		switch {
 		case hasMoved:
@@ -330,8 +330,8 @@ func (p *promotion) finish(next func(error)) {
 }
 
 // hasStopped reports whether the source no longer continues a sealed topic.
-func (t *topic) hasStopped(partitions []api.Partition) bool {
-	return t.IsOnlyCopy || len(t.Stopped) > 0 || slices.ContainsFunc(partitions, func(p api.Partition) bool { return p.State == api.Promoting && p.Cause != "" })
+func (t *topic) hasStopped(partitions []mirrorapi.Partition) bool {
+	return t.IsOnlyCopy || len(t.Stopped) > 0 || slices.ContainsFunc(partitions, func(p mirrorapi.Partition) bool { return p.State == mirrorapi.Promoting && p.Cause != "" })
 }
 
 // hasMinISR reports whether every partition of a topic that has a leader can commit records.
@@ -347,7 +347,7 @@ func (s *Service) hasMinISR(t *topic) bool {
 }
 
 // sumOfEnds returns the sum of the log end offsets, or -1 if one is unknown.
-func sumOfEnds(partitions []api.Partition) (sum int64) {
+func sumOfEnds(partitions []mirrorapi.Partition) (sum int64) {
 	for _, p := range partitions {
 		if p.End < 0 {
 			return -1
@@ -358,17 +358,17 @@ func sumOfEnds(partitions []api.Partition) (sum int64) {
 }
 
 // unsealed returns the changes with which sealed topics go back to copying.
-func unsealed(sealed []*topic) (changes []ledger.TopicChange) {
+func unsealed(sealed []*topic) (changes []mirrorledger.TopicChange) {
 	for _, t := range sealed {
 		entry := t.Topic
-		entry.Phase, entry.Forced, entry.End = ledger.Copying, false, 0
-		changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+		entry.Phase, entry.Forced, entry.End = mirrorledger.Copying, false, 0
+		changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 	}
 	return changes
 }
 
 // startAgain writes changes that call for another attempt, and ends this one.
-func (p *promotion) startAgain(changes []ledger.TopicChange, reason string, next func(error)) {
+func (p *promotion) startAgain(changes []mirrorledger.TopicChange, reason string, next func(error)) {
 	p.waitFor("%s", reason)
 	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })
 }

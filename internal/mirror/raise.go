@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // The log start offset follows the source's at once, and the group offsets some seconds later. If the source deletes
@@ -21,7 +21,7 @@ const (
 )
 
 // noteStarts stores the log start offsets of sealed partitions, and reports whether any is higher than before.
-func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
+func (p *promotion) noteStarts(partitions []mirrorapi.Partition) (isHigher bool) {
 	for _, part := range partitions {
 		if part.Start > p.starts[part.Topic][part.Partition] {
 			if p.starts[part.Topic] == nil {
@@ -36,8 +36,8 @@ func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
 // raiseGroups has every coordinator raise the offsets to p.starts. It retries until the deadline, and notes the outcome.
 func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 	s := p.m.s
-	q := api.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
-	s.askCoordinators(q, deadline-s.Env.Monotonic(), func(result api.CopiedGroups, err error) {
+	q := mirrorapi.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
+	s.askCoordinators(q, deadline-s.Env.Monotonic(), func(result mirrorapi.CopiedGroups, err error) {
 		p.noteAbout("Groups", result.Raised, "had offsets of records that the source has deleted, and continue at the log start.")
 		p.noteAbout("Groups", result.InUse, "have members here, and keep offsets below the log start. Start their consumers with auto.offset.reset=earliest.")
 		if err != nil && s.Env.Monotonic()+2*raiseRetry < deadline {
@@ -56,7 +56,7 @@ func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 func (c *groupCopy) raiseGroup(group string, done func(error)) {
 	isSealed := func(name string) bool {
 		t := c.m.topics[name]
-		return c.starts[name] != nil && t != nil && t.Phase == ledger.Sealed
+		return c.starts[name] != nil && t != nil && t.Phase == mirrorledger.Sealed
 	}
 	// A group with members refuses the commit and is only named, so its transactions must not delay the failover.
 	c.readLocal(group, !source.HasMembers(c.local[group].GroupState), isSealed, func(commits map[source.Partition]source.Commit, err error) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -14,7 +14,7 @@ import (
 // that makes the comparison reads those groups itself, with the requests of a client.
 
 // reportFor returns both sides of the groups that another broker coordinates.
-func (m *mirror) reportFor(broker int32, topics []string, done func([]api.Group, error)) {
+func (m *mirror) reportFor(broker int32, topics []string, done func([]mirrorapi.Group, error)) {
 	c := &groupCopy{
 		m: m, kind: planRound, link: m.link, topics: slices.Sorted(slices.Values(topics)),
 		remote: &remoteCoordinator{broker, m.s.peer(peerKey{broker: broker, op: protocol.MirrorPlan})},

@@ -7,10 +7,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -20,8 +20,8 @@ import (
 // pendingRetention returns the source's retention of a topic that still has an unlimited one, and otherwise nil.
 func (s *Service) pendingRetention(t *topic) map[string]string {
 	current := s.img.Configs.Get(image.ResourceTopic, t.name)
-	if slices.ContainsFunc(ledger.RetentionSettings, func(key string) bool { return current[key] != "-1" }) ||
-		t.Phase == ledger.Promoted && !t.Forced {
+	if slices.ContainsFunc(mirrorledger.RetentionSettings, func(key string) bool { return current[key] != "-1" }) ||
+		t.Phase == mirrorledger.Promoted && !t.Forced {
 		return nil
 	}
 	return validSettings(config.ScopeTopic, t.Retention)
@@ -29,11 +29,11 @@ func (s *Service) pendingRetention(t *topic) map[string]string {
 
 // unlimitedTopics returns the topics that have failed over, and have yet to get the source's retention.
 func (m *mirror) unlimitedTopics() []*topic {
-	return slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return !cutover.IsLimited(m.s.pendingRetention(t)) })
+	return slices.DeleteFunc(m.topicsIn(mirrorledger.Promoted), func(t *topic) bool { return !cutover.IsLimited(m.s.pendingRetention(t)) })
 }
 
 // addExpiry adds to the statuses what the source's retention would delete. A background job searches the logs.
-func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
+func (m *mirror) addExpiry(partitions []mirrorapi.Partition, done func()) {
 	var jobs []func()
 	now := m.s.nowMs()
 	for i := range partitions {
@@ -43,7 +43,7 @@ func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
 			continue
 		}
 		log, retention := p.replica.Log(), m.s.pendingRetention(p.topic)
-		if status.Expiry = new(api.Expiry); log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
+		if status.Expiry = new(mirrorapi.Expiry); log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
 			jobs = append(jobs, func() { *status.Expiry = expiryOf(p.replica, log, retention, now) })
 		}
 	}
@@ -56,7 +56,7 @@ func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
 }
 
 // partitionOf returns the partition that a status describes, or nil if this broker no longer leads it.
-func (m *mirror) partitionOf(status *api.Partition) *partition {
+func (m *mirror) partitionOf(status *mirrorapi.Partition) *partition {
 	at, exists := slices.BinarySearchFunc(m.partitions, source.Partition{Topic: status.Topic, Index: status.Partition},
 		func(p *partition, name source.Partition) int { return p.name.Compare(name) })
 	if !exists {
@@ -65,11 +65,11 @@ func (m *mirror) partitionOf(status *api.Partition) *partition {
 	return m.partitions[at]
 }
 
-func expiryOf(p *replica.Partition, log replica.Log, retention map[string]string, nowMs int64) (e api.Expiry) {
+func expiryOf(p *replica.Partition, log replica.Log, retention map[string]string, nowMs int64) (e mirrorapi.Expiry) {
 	start, end, size := log.StartOffset(), log.EndOffset(), log.Size()
 	remote, err := p.RemoteOnly()
 	if err != nil {
-		return api.Expiry{Offsets: -1}
+		return mirrorapi.Expiry{Offsets: -1}
 	}
 	for _, s := range remote {
 		size += s.Size
@@ -99,24 +99,24 @@ func expiryOf(p *replica.Partition, log replica.Log, retention map[string]string
 }
 
 // applyRetention gives topics that have failed over the retention of their source, each by itself.
-func (s *Service) applyRetention(req api.Retention, principal string, done func([]api.TopicRetention, error)) {
+func (s *Service) applyRetention(req mirrorapi.Retention, principal string, done func([]mirrorapi.TopicRetention, error)) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
 		done(nil, err)
 		return
 	}
 	for _, name := range req.Topics {
-		if t := m.topics[name]; t == nil || t.Phase != ledger.Promoted {
+		if t := m.topics[name]; t == nil || t.Phase != mirrorledger.Promoted {
 			done(nil, invalid("mirror %s has no promoted topic %q", m.name, name))
 			return
 		}
 	}
 	def, topics := m.def, slices.DeleteFunc(m.unlimitedTopics(), func(t *topic) bool { return len(req.Topics) > 0 && !slices.Contains(req.Topics, t.name) })
-	s.gatherWith(api.Query{Mirror: m.name, Topics: req.Topics, Expiry: true}, func(status clusterStatus) {
-		results := make([]api.TopicRetention, len(topics))
+	s.gatherWith(mirrorapi.Query{Mirror: m.name, Topics: req.Topics, Expiry: true}, func(status clusterStatus) {
+		results := make([]mirrorapi.TopicRetention, len(topics))
 		source.Each(len(topics), writesAtOnce, func(i int, next func(error)) {
 			t, result := topics[i], &results[i]
-			*result = api.TopicRetention{Topic: t.name, Settings: s.pendingRetention(t), Deletes: cutover.Expiring(status.of(t))}
+			*result = mirrorapi.TopicRetention{Topic: t.name, Settings: s.pendingRetention(t), Deletes: cutover.Expiring(status.of(t))}
 			if t.IsOnlyCopy && len(req.Topics) == 0 {
 				result.Skipped = "it had stopped and may be the only copy; name it with --topic when its records are saved"
 			}
@@ -124,7 +124,7 @@ func (s *Service) applyRetention(req api.Retention, principal string, done func(
 				next(nil)
 				return
 			}
-			m.write(def, []ledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}}, func(err error) {
+			m.write(def, []mirrorledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}}, func(err error) {
 				if result.Failure = errorText(err); err == nil {
 					m.logger.Info("Applied the source's retention to a topic that has failed over", "topic", t.name,
 						"retention", cutover.Assignments(result.Settings), "principal", principal)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // After a failback, the offsets beyond a cut hold other records than before. A group that has committed such an
@@ -14,14 +14,14 @@ import (
 
 // topicsWithOldOffsets returns the topics for which that has not been done, sorted.
 func (m *mirror) topicsWithOldOffsets() []*topic {
-	return slices.DeleteFunc(m.topicsIn(ledger.Copying), func(t *topic) bool { return !t.HasOldOffsets })
+	return slices.DeleteFunc(m.topicsIn(mirrorledger.Copying), func(t *topic) bool { return !t.HasOldOffsets })
 }
 
 // rewindGroups has every coordinator lower the offsets, and then notes that in the ledger. It needs no source.
 func (m *mirror) rewindGroups(topics []*topic, done func(error)) {
 	s, def := m.s, m.def
-	q := api.Query{Mirror: m.name, Topics: namesOf(topics), Offset: s.img.Provenance.Offset, Rewind: true}
-	s.askCoordinators(q, copyGroupsTimeout, func(result api.CopiedGroups, err error) {
+	q := mirrorapi.Query{Mirror: m.name, Topics: namesOf(topics), Offset: s.img.Provenance.Offset, Rewind: true}
+	s.askCoordinators(q, copyGroupsTimeout, func(result mirrorapi.CopiedGroups, err error) {
 		if err == nil && len(result.InUse) > 0 {
 			err = fmt.Errorf("group %q has members here, and an offset of a record that the failback has set aside; stop its consumers", result.InUse[0])
 		}
@@ -29,11 +29,11 @@ func (m *mirror) rewindGroups(topics []*topic, done func(error)) {
 			done(fmt.Errorf("cannot lower the group offsets for the failback: %w", err))
 			return
 		}
-		var changes []ledger.TopicChange
+		var changes []mirrorledger.TopicChange
 		for _, t := range topics {
 			entry := t.Topic
 			entry.HasOldOffsets = false
-			changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+			changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 		}
 		chunks := slices.Collect(slices.Chunk(changes, topicsPerRewind))
 		source.Each(len(chunks), 1, func(i int, next func(error)) { m.write(def, chunks[i], next) }, done)

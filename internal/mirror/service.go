@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -117,7 +117,7 @@ func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
 }
 
 func entriesOf(img *image.Image) map[string]string {
-	return img.Configs.Get(image.ResourceBroker, ledger.Resource)
+	return img.Configs.Get(image.ResourceBroker, mirrorledger.Resource)
 }
 
 // Name implements image.Publisher.
@@ -150,11 +150,11 @@ func (s *Service) applyLatest() {
 	}
 	topics := map[string]map[string]*topic{} // by mirror and name
 	for key, text := range entries {
-		name, isTopic := ledger.TopicOf(key)
+		name, isTopic := mirrorledger.TopicOf(key)
 		if !isTopic {
 			continue
 		}
-		entry, err := ledger.ParseTopic(text)
+		entry, err := mirrorledger.ParseTopic(text)
 		if local := img.Topics.ByName(name); err == nil && local != nil && local.ID == entry.ID {
 			if topics[entry.Mirror] == nil {
 				topics[entry.Mirror] = map[string]*topic{}
@@ -163,13 +163,13 @@ func (s *Service) applyLatest() {
 		}
 	}
 	for _, m := range sortedValues(s.mirrors) {
-		if entries[ledger.MirrorKey(m.name)] == "" {
+		if entries[mirrorledger.MirrorKey(m.name)] == "" {
 			m.close()
 			delete(s.mirrors, m.name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if name, isMirror := ledger.MirrorOf(key); isMirror {
+		if name, isMirror := mirrorledger.MirrorOf(key); isMirror {
 			if s.mirrors[name] == nil {
 				s.mirrors[name] = newMirror(s, name)
 			}
@@ -237,14 +237,14 @@ func (guard) Name() string { return "MirrorGuard" }
 func (guard) OnControllerChange(raft.LeaderAndEpoch) {}
 
 func (g guard) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	if !slices.Contains(d.Configs(), image.ConfigResource{Type: image.ResourceBroker, Name: ledger.Resource}) {
+	if !slices.Contains(d.Configs(), image.ConfigResource{Type: image.ResourceBroker, Name: mirrorledger.Resource}) {
 		return
 	}
 	topics := map[uuid.UUID]replica.MirrorTopic{}
 	for key, text := range entriesOf(img) {
-		name, isTopic := ledger.TopicOf(key)
+		name, isTopic := mirrorledger.TopicOf(key)
 		if local := img.Topics.ByName(name); isTopic && local != nil {
-			if entry, err := ledger.ParseTopic(text); err != nil || entry.ID == local.ID {
+			if entry, err := mirrorledger.ParseTopic(text); err != nil || entry.ID == local.ID {
 				topics[local.ID] = forReplicas(entry)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 
@@ -47,12 +47,12 @@ func splitSettings(name string, at source.Settings) (settings, retention map[str
 		return nil, nil, fmt.Errorf("the source does not reveal cleanup.policy of topic %s", name)
 	}
 	settings, retention = map[string]string{}, map[string]string{}
-	for _, key := range ledger.FollowedSettings {
+	for _, key := range mirrorledger.FollowedSettings {
 		if value, ok := at.Values[key]; ok {
 			settings[key] = value
 		}
 	}
-	for _, key := range ledger.RetentionSettings {
+	for _, key := range mirrorledger.RetentionSettings {
 		// A source that hides its retention must not leave the topic to a shorter default here.
 		settings[key], retention[key] = "-1", "-1"
 		if value, ok := at.Values[key]; ok {
@@ -66,7 +66,7 @@ func splitSettings(name string, at source.Settings) (settings, retention map[str
 func overridesOf(at source.Settings) map[string]string {
 	own := validSettings(config.ScopeTopic, at.Own)
 	maps.DeleteFunc(own, func(key, value string) bool {
-		return !slices.Contains(ledger.OverrideSettings, key) || isDeferred(key, value)
+		return !slices.Contains(mirrorledger.OverrideSettings, key) || isDeferred(key, value)
 	})
 	return own
 }
@@ -99,7 +99,7 @@ func (m *mirror) copyGroupSettings(l *link, metadata *source.Metadata, done func
 	})
 }
 
-func (m *mirror) applyGroupSettings(def ledger.Definition, id string, theirs map[string]string, done func()) {
+func (m *mirror) applyGroupSettings(def mirrorledger.Definition, id string, theirs map[string]string, done func()) {
 	set, unset := cutover.Overrides(theirs, m.groupSettings[id], m.s.img.Configs.Get(image.ResourceGroup, id))
 	remember := func() {
 		if m.groupSettings[id] = theirs; len(theirs) == 0 {
@@ -111,7 +111,7 @@ func (m *mirror) applyGroupSettings(def ledger.Definition, id string, theirs map
 		done()
 		return
 	}
-	change := ledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []ledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
+	change := mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []mirrorledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
 	m.s.write(change, func(err error) {
 		if err == nil {
 			remember()

@@ -10,38 +10,38 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // state returns the partition's state, and its cause if it is a failure.
 func (p *partition) state() (state, cause string) {
 	switch {
-	case p.topic.Phase == ledger.Promoted && (p.isSettled() || p.failure.cause == ""):
-		return api.Promoted, ""
-	case p.topic.Phase == ledger.Promoted:
-		return api.Retrying, p.failure.cause
-	case p.topic.Phase == ledger.Sealed && p.failure.isLasting:
-		return api.Promoting, cmp.Or(p.stoppedBy(), p.failure.cause)
-	case p.topic.Phase == ledger.Sealed:
-		return api.Promoting, p.stoppedBy()
+	case p.topic.Phase == mirrorledger.Promoted && (p.isSettled() || p.failure.cause == ""):
+		return mirrorapi.Promoted, ""
+	case p.topic.Phase == mirrorledger.Promoted:
+		return mirrorapi.Retrying, p.failure.cause
+	case p.topic.Phase == mirrorledger.Sealed && p.failure.isLasting:
+		return mirrorapi.Promoting, cmp.Or(p.stoppedBy(), p.failure.cause)
+	case p.topic.Phase == mirrorledger.Sealed:
+		return mirrorapi.Promoting, p.stoppedBy()
 	case p.stoppedBy() != "":
-		return api.Stopped, p.stoppedBy()
+		return mirrorapi.Stopped, p.stoppedBy()
 	case p.m.def.Paused:
-		return api.Paused, ""
+		return mirrorapi.Paused, ""
 	case p.failure.cause != "" && p.failure.isLasting && p.m.s.Env.Monotonic()-p.failure.since >= grace:
-		return api.Stopped, p.failure.cause
+		return mirrorapi.Stopped, p.failure.cause
 	case p.failure.cause != "":
-		return api.Retrying, p.failure.cause
+		return mirrorapi.Retrying, p.failure.cause
 	case p.audit != nil:
-		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
+		return mirrorapi.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
-		return api.Starting, p.limitation()
+		return mirrorapi.Starting, p.limitation()
 	case p.replica.IsUnderMinISR():
-		return api.Copying, "the destination has fewer in-sync replicas than min.insync.replicas, so it commits no record"
+		return mirrorapi.Copying, "the destination has fewer in-sync replicas than min.insync.replicas, so it commits no record"
 	}
-	return api.Copying, p.limitation()
+	return mirrorapi.Copying, p.limitation()
 }
 
 // lag returns the offsets that are not committed here, or -1, and how long ago the partition was last complete.
@@ -51,7 +51,7 @@ func (p *partition) lag(state string, nowMs int64) (offsets, ms int64) {
 	if behind := p.sourceEnd - p.replica.HighWatermark(); p.sourceEnd >= 0 && (behind > 0 || p.isVerified) {
 		offsets = max(behind, 0)
 	}
-	if state == api.Copying && offsets == 0 && ms <= 3*maxWait.Milliseconds() {
+	if state == mirrorapi.Copying && offsets == 0 && ms <= 3*maxWait.Milliseconds() {
 		ms = 0 // an idle fetch takes that long
 	}
 	return offsets, ms
@@ -77,7 +77,7 @@ func (s *Service) updateLags() {
 	for _, m := range sortedValues(s.mirrors) {
 		lag := Lag{Mirror: m.name, OffsetsAge: m.offsetsAge()}
 		for _, p := range m.partitions {
-			if p.topic.Phase != ledger.Promoted {
+			if p.topic.Phase != mirrorledger.Promoted {
 				state, _ := p.state()
 				offsets, ms := p.lag(state, now)
 				lag.Offsets, lag.Longest = lag.Offsets+max(offsets, 0), max(lag.Longest, time.Duration(ms)*time.Millisecond)
@@ -88,13 +88,13 @@ func (s *Service) updateLags() {
 	s.lags.Store(&lags)
 }
 
-func (p *partition) status() (status api.Partition, isOnline bool) {
+func (p *partition) status() (status mirrorapi.Partition, isOnline bool) {
 	log := p.replica.Log()
 	if log == nil {
 		return status, false
 	}
 	s := p.m.s
-	status = api.Partition{
+	status = mirrorapi.Partition{
 		Topic: p.name.Topic, Partition: p.name.Index, Leader: s.Config.NodeID, LeaderEpoch: p.leaderEpoch,
 		Start: log.StartOffset(), HighWatermark: log.HighWatermark(), End: log.EndOffset(), SourceEnd: p.sourceEnd, Lag: -1, LagMs: -1,
 		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer, SourceEpoch: p.verifiedEpoch, Origin: p.origin(),
@@ -102,18 +102,18 @@ func (p *partition) status() (status api.Partition, isOnline bool) {
 	}
 	status.State, status.Cause = p.state()
 	status.IsAborting = p.topic.Forced && status.HighWatermark < p.settledAt
-	if p.topic.Phase != ledger.Promoted {
+	if p.topic.Phase != mirrorledger.Promoted {
 		status.Lag, status.LagMs = p.lag(status.State, s.nowMs())
 	}
 	for _, producer := range p.openTransactions(log) {
-		status.Open = append(status.Open, api.Transaction{ProducerID: sourceProducerID(producer.ID), FirstOffset: producer.TxnStart})
+		status.Open = append(status.Open, mirrorapi.Transaction{ProducerID: sourceProducerID(producer.ID), FirstOffset: producer.TxnStart})
 	}
 	return status, true
 }
 
 // status returns this broker's part of a mirror. topics is sorted.
-func (m *mirror) status(topics []string) api.Status {
-	status := api.Status{Committing: m.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
+func (m *mirror) status(topics []string) mirrorapi.Status {
+	status := mirrorapi.Status{Committing: m.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
 	for _, p := range m.partitions {
 		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
 			status.Committing = status.Committing || p.job == appending
@@ -150,7 +150,7 @@ func writtenText(n int64) string {
 }
 
 // statesByUrgency orders the states for a summary.
-var statesByUrgency = []string{api.Stopped, api.Retrying, api.Offline, api.Promoting, api.Paused, api.Starting, api.Copying, api.Promoted}
+var statesByUrgency = []string{mirrorapi.Stopped, mirrorapi.Retrying, mirrorapi.Offline, mirrorapi.Promoting, mirrorapi.Paused, mirrorapi.Starting, mirrorapi.Copying, mirrorapi.Promoted}
 
 func moreUrgent(a, b string) string {
 	if a == "" || slices.Index(statesByUrgency, b) < slices.Index(statesByUrgency, a) {
@@ -159,7 +159,7 @@ func moreUrgent(a, b string) string {
 	return a
 }
 
-func (s *Service) describe(req api.Name, done func([]api.Mirror, error)) {
+func (s *Service) describe(req mirrorapi.Name, done func([]mirrorapi.Mirror, error)) {
 	mirrors := sortedValues(s.mirrors)
 	if req.Mirror != "" {
 		if mirrors = []*mirror{s.mirrors[req.Mirror]}; mirrors[0] == nil {
@@ -167,7 +167,7 @@ func (s *Service) describe(req api.Name, done func([]api.Mirror, error)) {
 			return
 		}
 	}
-	all := make([]api.Mirror, len(mirrors))
+	all := make([]mirrorapi.Mirror, len(mirrors))
 	source.Each(len(mirrors), len(mirrors), func(i int, next func(error)) {
 		s.gather(mirrors[i].name, nil, func(status clusterStatus) {
 			all[i] = mirrors[i].describe(status)
@@ -176,10 +176,10 @@ func (s *Service) describe(req api.Name, done func([]api.Mirror, error)) {
 	}, func(error) { done(all, nil) })
 }
 
-func (m *mirror) describe(status clusterStatus) api.Mirror {
-	d := api.Mirror{
+func (m *mirror) describe(status clusterStatus) mirrorapi.Mirror {
+	d := mirrorapi.Mirror{
 		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
-		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
+		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []mirrorapi.Topic{},
 		Upstream: m.def.Upstream, ExcludePattern: m.def.Exclude, SkipsHidden: m.def.SkipsHidden, AcceptsDamage: m.def.AcceptsDamage,
 		IsSecured:  !strings.EqualFold(cmp.Or(config.Trim(m.def.Client["security.protocol"]), config.Plaintext), config.Plaintext),
 		CopiesACLs: m.def.ACLs, CopiedACLs: m.copiedACLs(), LocalRetentionMs: m.def.LocalRetentionMs,
@@ -188,8 +188,8 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 		d.Problems = append(d.Problems, status.err.Error())
 	}
 	for _, t := range sortedValues(m.topics) {
-		described := api.Topic{
-			Name: t.name, Partitions: status.of(t), SourceID: t.SourceID.String(), IsPromoted: t.Phase == ledger.Promoted, PromotedMs: t.PromotedMs,
+		described := mirrorapi.Topic{
+			Name: t.name, Partitions: status.of(t), SourceID: t.SourceID.String(), IsPromoted: t.Phase == mirrorledger.Promoted, PromotedMs: t.PromotedMs,
 		}
 		for _, p := range described.Partitions {
 			described.State = moreUrgent(described.State, p.State)
@@ -198,13 +198,13 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 	}
 	switch {
 	case m.unreadable != nil:
-		d.State = api.Stopped
+		d.State = mirrorapi.Stopped
 	case m.def.Paused:
-		d.State = moreUrgent(d.State, api.Paused)
+		d.State = moreUrgent(d.State, mirrorapi.Paused)
 	case m.def.Closed:
-		d.State = moreUrgent(d.State, api.Promoted)
+		d.State = moreUrgent(d.State, mirrorapi.Promoted)
 	case d.State == "":
-		d.State = api.Starting
+		d.State = mirrorapi.Starting
 	}
 	return d
 }
@@ -236,9 +236,9 @@ func (s *Service) updateConditions() {
 		}
 		for _, p := range m.partitions {
 			switch state, cause := p.state(); {
-			case state == api.Stopped && raise(condition.MirrorStopped, condition.Subject{Topic: p.name.Topic, Partition: p.name.Index}, m, cause):
+			case state == mirrorapi.Stopped && raise(condition.MirrorStopped, condition.Subject{Topic: p.name.Topic, Partition: p.name.Index}, m, cause):
 				stopped, stopCause = append(stopped, p.name.String()), cmp.Or(stopCause, cause)
-			case state == api.Retrying && now-p.failure.since >= grace && len(failures) == 0:
+			case state == mirrorapi.Retrying && now-p.failure.since >= grace && len(failures) == 0:
 				failures = append(failures, p.name.String()+": "+cause)
 			}
 		}

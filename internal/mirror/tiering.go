@@ -3,16 +3,16 @@ package mirror
 import (
 	"strconv"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 const tieredSetting = "remote.storage.enable"
 
 // addTiering adds the settings that tier a topic to those that it gets, if the mirror asks for that. A topic
 // that is tiered already keeps its local retention, and a compacted one cannot be tiered.
-func addTiering(def ledger.Definition, settings, current map[string]string) {
+func addTiering(def mirrorledger.Definition, settings, current map[string]string) {
 	isTiered, _ := strconv.ParseBool(current[tieredSetting])
 	if def.LocalRetentionMs > 0 && !isTiered && settings["cleanup.policy"] == "delete" {
 		settings[tieredSetting], settings["local.retention.ms"] = "true", strconv.FormatInt(def.LocalRetentionMs, 10)
@@ -20,7 +20,7 @@ func addTiering(def ledger.Definition, settings, current map[string]string) {
 }
 
 // setLocalRetention applies --local-retention to a definition.
-func (s *Service) setLocalRetention(def *ledger.Definition, ms *int64) error {
+func (s *Service) setLocalRetention(def *mirrorledger.Definition, ms *int64) error {
 	switch {
 	case ms == nil:
 		return nil
@@ -37,7 +37,7 @@ func (s *Service) setLocalRetention(def *ledger.Definition, ms *int64) error {
 const probesAtOnce = 32
 
 // probeTier notes in the statuses which partitions cannot read their remote segments.
-func (m *mirror) probeTier(partitions []api.Partition, done func()) {
+func (m *mirror) probeTier(partitions []mirrorapi.Partition, done func()) {
 	source.Each(len(partitions), probesAtOnce, func(i int, next func(error)) {
 		p := m.partitionOf(&partitions[i])
 		if p == nil {

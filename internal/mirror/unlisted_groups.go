@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // A group that the source does not list may have expired there, or be changing its coordinator, or the mirror's user may
@@ -58,7 +58,7 @@ func (c *groupCopy) weigh(g *groupPair) bool {
 	hasCopy := false
 	for p := range g.ours {
 		readsMirror = readsMirror || c.m.topics[p.Topic] != nil
-		hasCopy = hasCopy || c.m.isCopying(p.Topic) && c.offset(g, p, -1).Writer != api.ByConsumer
+		hasCopy = hasCopy || c.m.isCopying(p.Topic) && c.offset(g, p, -1).Writer != mirrorapi.ByConsumer
 	}
 	g.wasCopied = g.wasCopied || hasCopy
 	maps.DeleteFunc(g.ours, func(p source.Partition, _ source.Commit) bool { return !c.isWanted(p.Topic) })

@@ -11,8 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 var withAuthorizer = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
@@ -77,9 +77,9 @@ func (r *mirrorRun) awaitACLs(want ...string) {
 	r.await(func() error { return r.hasACLs(want...) })
 }
 
-func (r *mirrorRun) alterMirror(spec api.Spec) error {
+func (r *mirrorRun) alterMirror(spec mirrorapi.Spec) error {
 	spec.Mirror = mirrorName
-	_, err := askMirror[api.Plan](r, protocol.MirrorAlter, spec)
+	_, err := askMirror[mirrorapi.Plan](r, protocol.MirrorAlter, spec)
 	return err
 }
 
@@ -136,10 +136,10 @@ func TestMirrorRevokesOnlyItsOwnACLs(t *testing.T) {
 
 	r.grant(r.src, copied)
 	r.awaitACLs(before, afterwards, copied, local)
-	r.must(r.alterMirror(api.Spec{ACLs: new(false)}))
+	r.must(r.alterMirror(mirrorapi.Spec{ACLs: new(false)}))
 	r.awaitACLs(before, afterwards, local)
 
-	r.must(r.alterMirror(api.Spec{ACLs: new(true)}))
+	r.must(r.alterMirror(mirrorapi.Spec{ACLs: new(true)}))
 	r.awaitACLs(before, afterwards, copied, local)
 	r.must(r.do(protocol.MirrorPause))
 	r.deleteTopic(r.dst, "t")
@@ -154,9 +154,9 @@ func TestMirrorWithholdsAllowsBesideADenyThatItCannotEnforce(t *testing.T) {
 	r.grant(r.src, deny)
 	r.awaitACLs()
 	r.await(func() error { return r.hasCondition(condition.MirrorFailing) })
-	_, err := r.attempt(api.Promotion{})
+	_, err := r.attempt(mirrorapi.Promotion{})
 	r.refused(err, "cannot enforce")
-	r.refused(r.alterMirror(api.Spec{DryRun: true}), "cannot enforce")
+	r.refused(r.alterMirror(mirrorapi.Spec{DryRun: true}), "cannot enforce")
 	r.revoke(r.src, deny)
 	r.awaitACLs(allow)
 }
@@ -173,7 +173,7 @@ func TestMirrorCopiesACLsUntilThePromotion(t *testing.T) {
 	r.revoke(r.src, old)
 	r.grant(r.src, last)
 	r.must(r.hasACLs(old, group))
-	_, err := r.attempt(api.Promotion{Topics: []string{"t"}})
+	_, err := r.attempt(mirrorapi.Promotion{Topics: []string{"t"}})
 	r.must(errors.Join(err, r.hasACLs(last, group)))
 
 	r.revoke(r.src, last)
@@ -181,7 +181,7 @@ func TestMirrorCopiesACLsUntilThePromotion(t *testing.T) {
 	r.awaitACLs(last, group, second)
 	r.cutLink()
 	r.RunFor(time.Minute)
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.HealAll()
 	r.revoke(r.src, group, second)
 	r.RunFor(time.Minute)

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -22,7 +22,7 @@ func TestFailoverAfterAWholeLogWasSetAside(t *testing.T) {
 		r.idle(6 * time.Second)
 	})
 	r.failBackPaused()
-	notes := r.promote(api.Promotion{Force: true}).Notes
+	notes := r.promote(mirrorapi.Promotion{Force: true}).Notes
 	r.expect(len(notes) == 2 && strings.Contains(notes[0], "only up to offset 0") && strings.Contains(notes[1], "apply-retention"), "the notes are %q", notes)
 	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
 }
@@ -39,14 +39,14 @@ func TestFailoverStaysSealedWhileItLowersGroups(t *testing.T) {
 	r.cutLink()
 	r.must(r.do(protocol.MirrorResume))
 	r.await(func() error {
-		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "shorter than before") {
+		if _, err := r.attempt(mirrorapi.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "shorter than before") {
 			return fmt.Errorf("the failover got %w", err)
 		}
 		return nil
 	})
 	r.HealAll()
 	r.RunFor(time.Minute)
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	offset, log := r.committed("g", "t").CommittedOffset, replicaLogs(r.dst, "t", 0)[0]
 	r.expect(offset == 0 && log.EndOffset() == 0, "the group is at offset %d, and the log has %d to %d", offset, log.StartOffset(), log.EndOffset())
 }
@@ -76,7 +76,7 @@ func TestFailbackSetsDamagedRecordsAside(t *testing.T) {
 		r.must(err)
 		_, err = r.failBack("t", false)
 		r.must(err)
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		r.must(r.sameRecords("t"))
 		r.expect(slices.ContainsFunc(disk.Files(), func(name string) bool {
 			saved, _ := disk.ReadFile(name)
@@ -112,7 +112,7 @@ func TestFailbackCutsAnEmptyReplicaThatReturnsLate(t *testing.T) {
 	r.await(func() error { return r.create(spec) })
 	r.must(r.dst.Shutdown(late))
 	r.await(func() error { _, err := r.failBack("t", false); return err })
-	r.promote(api.Promotion{Topics: []string{"t"}})
+	r.promote(mirrorapi.Promotion{Topics: []string{"t"}})
 	r.dst.Restart(late)
 	r.expect(r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() }), "the follower does not return")
 	for _, log := range replicaLogs(r.dst, "t", 0) {
@@ -132,7 +132,7 @@ func TestFailbackCopiesRecordsThatOnlyTheSourceRetains(t *testing.T) {
 		r.failOverAndDiverge(func() { r.must(r.deleteRecords(r.src, "t", 3)) })
 		plan, err := r.failBack("t", false)
 		r.must(err)
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		got := r.records(r.dst)
 		r.expect(len(got) == want && plan.Cuts[0].Whole == (want == 7), "with retention.ms=%s, the topic has %q after the cut %+v", retention, got, plan.Cuts[0])
 	}
@@ -141,16 +141,16 @@ func TestFailbackCopiesRecordsThatOnlyTheSourceRetains(t *testing.T) {
 // The standby has had no record since its cut, and has been found equal.
 func TestFailbackStopsForASourceThatLosesItsLogLater(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.reverse()
 	_, err := r.failBack("t", false)
 	r.must(err)
-	r.awaitState("t", api.Copying, "")
+	r.awaitState("t", mirrorapi.Copying, "")
 	before := r.records(r.dst)
 	r.must(r.do(protocol.MirrorPause))
 	r.loseLogAndWrite(5)
 	r.must(r.do(protocol.MirrorResume))
-	r.awaitState("t", api.Stopped, "differs from the mirror")
+	r.awaitState("t", mirrorapi.Stopped, "differs from the mirror")
 	r.expect(slices.Equal(r.records(r.dst), before), "the standby has %q", r.records(r.dst))
 }
 
@@ -173,7 +173,7 @@ func TestFailbackKeepsCopiedProducerIDsApart(t *testing.T) {
 	r.appendDirectly(r.src, b)
 	_, err := r.failBack("t", false)
 	r.must(err)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	b = r.batchOf("local=1")
 	b.SetProducer(7, 0, 0)
 	p, err := r.tryProduce(r.dst, "t", b)
@@ -191,7 +191,7 @@ func TestFailbackReplacesALateCommitOfUnmirroredRecords(t *testing.T) {
 	r.RunFor(20 * time.Second)
 	r.commit(r.dst, "g", "t", 6, 0)
 	r.commit(r.dst, "moved", "t", 3, 0)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expect(r.committed("moved", "t").CommittedOffset == 3, "a group that has read common records here is moved back")
 	r.expect(r.committed("g", "t").CommittedOffset == 4, "the group would skip records")
 }
@@ -207,7 +207,7 @@ func TestFailbackCutsAnEmptyReplicaOnlyOnce(t *testing.T) {
 	r.must(r.deleteRecords(r.src, "t", 5))
 	_, err := r.failBack("t", false)
 	r.must(err)
-	r.awaitState("t", api.Copying, "")
+	r.awaitState("t", mirrorapi.Copying, "")
 	r.cutLink()
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	follower := r.dst.broker(3 - leader.ID)
@@ -232,12 +232,12 @@ func TestFailbackStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.must(r.deleteRecords(r.src, "t", 3))
 	r.awaitSame("t")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.reverse()
 	r.failBackPaused()
 	r.loseLogAndWrite(5)
 	r.must(r.do(protocol.MirrorResume))
-	r.awaitState("t", api.Stopped, "has lost its log")
+	r.awaitState("t", mirrorapi.Stopped, "has lost its log")
 }
 
 func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
@@ -253,14 +253,14 @@ func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	r.must(r.dst.Shutdown(leader))
 	r.await(func() error {
-		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "start one of its brokers") {
+		if _, err := r.attempt(mirrorapi.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "start one of its brokers") {
 			return fmt.Errorf("the failover got %w", err)
 		}
 		return nil
 	})
 	r.expect(r.committed("g", "t").CommittedOffset == 1, "the group's offset was lowered on a guess")
 	r.dst.Restart(leader)
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
 }
 
@@ -274,7 +274,7 @@ func TestFailbackLeavesAFollowerTheEpochsOfItsRecords(t *testing.T) {
 	r.failOverAndDiverge(func() {})
 	_, err := r.failBack("t", false)
 	r.must(err)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	follower := r.dst.broker(3 - leader.ID)
 	r.must(r.dst.Shutdown(follower))
@@ -305,6 +305,6 @@ func TestFailbackWaitsForACoordinatorThatHasFailed(t *testing.T) {
 	r.must(err)
 	r.RunFor(10 * time.Second)
 	r.restart(r.dst, m)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expect(r.committed("g", "t").CommittedOffset == 3, "the group would skip a record")
 }

@@ -11,30 +11,30 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
-func (r *mirrorRun) plan(c api.Cutover) api.Comparison {
+func (r *mirrorRun) plan(c mirrorapi.Cutover) mirrorapi.Comparison {
 	r.t.Helper()
 	c.Mirror = mirrorName
-	comparison, err := askMirror[api.Comparison](r, protocol.MirrorPlan, c)
+	comparison, err := askMirror[mirrorapi.Comparison](r, protocol.MirrorPlan, c)
 	r.must(err)
 	return comparison
 }
 
 // expectFindings requires exactly these findings, each given by a part of its text. "!" starts one that blocks.
-func (r *mirrorRun) expectFindings(c api.Cutover, want ...string) {
+func (r *mirrorRun) expectFindings(c mirrorapi.Cutover, want ...string) {
 	r.t.Helper()
 	got := r.plan(c).Findings
-	r.expect(slices.EqualFunc(got, want, func(f api.Finding, text string) bool {
+	r.expect(slices.EqualFunc(got, want, func(f mirrorapi.Finding, text string) bool {
 		text, blocks := strings.CutPrefix(text, "!")
 		return f.Blocks == blocks && strings.Contains(f.String(), text)
 	}), "the plan has %+v, want %q", got, want)
 }
 
 // staysRefused requires that attempts at a promotion are refused for longer than any grace period.
-func (r *mirrorRun) staysRefused(p api.Promotion, text string) {
+func (r *mirrorRun) staysRefused(p mirrorapi.Promotion, text string) {
 	r.t.Helper()
 	for range 3 {
 		r.RunFor(6 * time.Second)
@@ -43,15 +43,15 @@ func (r *mirrorRun) staysRefused(p api.Promotion, text string) {
 	}
 }
 
-func (r *mirrorRun) applyRetention(topics ...string) []api.TopicRetention {
+func (r *mirrorRun) applyRetention(topics ...string) []mirrorapi.TopicRetention {
 	r.t.Helper()
-	results, err := askMirror[[]api.TopicRetention](r, protocol.MirrorApplyRetention, api.Retention{Mirror: mirrorName, Topics: topics})
+	results, err := askMirror[[]mirrorapi.TopicRetention](r, protocol.MirrorApplyRetention, mirrorapi.Retention{Mirror: mirrorName, Topics: topics})
 	r.must(err)
 	return results
 }
 
 func (r *mirrorRun) problems() string {
-	mirrors, err := askMirror[[]api.Mirror](r, protocol.MirrorDescribe, api.Name{Mirror: mirrorName})
+	mirrors, err := askMirror[[]mirrorapi.Mirror](r, protocol.MirrorDescribe, mirrorapi.Name{Mirror: mirrorName})
 	r.must(err)
 	return strings.Join(mirrors[0].Problems, "\n")
 }
@@ -85,14 +85,14 @@ func TestPromotionAfterARehearsal(t *testing.T) {
 		},
 		"the topic is forgotten": func(r *mirrorRun) {
 			r.produce(r.src, "t", "d=1")
-			r.staysRefused(api.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
+			r.staysRefused(mirrorapi.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
 			r.deleteTopic(r.dst, "t")
 		},
 		"a consumer has created the topic again": func(r *mirrorRun) {
 			r.must(r.do(protocol.MirrorPause))
 			r.deleteTopic(r.dst, "t")
 			r.must(errors.Join(r.dst.createTopic("t", 1, 1), r.do(protocol.MirrorResume)))
-			r.staysRefused(api.Promotion{}, "topic t exists in both clusters")
+			r.staysRefused(mirrorapi.Promotion{}, "topic t exists in both clusters")
 			r.deleteTopic(r.dst, "t")
 		},
 		"the source has re-created the topic": func(r *mirrorRun) {
@@ -100,7 +100,7 @@ func TestPromotionAfterARehearsal(t *testing.T) {
 			r.must(r.src.createTopic("t", 1, 1))
 			r.produce(r.src, "t", "x=1", "y=1")
 			r.commit(r.src, "g", "t", 2, 0)
-			r.staysRefused(api.Promotion{}, "has re-created topic t")
+			r.staysRefused(mirrorapi.Promotion{}, "has re-created topic t")
 			r.expect(strings.Contains(r.problems(), "has re-created topic t"), "the problems are %q", r.problems())
 			r.deleteTopic(r.dst, "t")
 		},
@@ -108,10 +108,10 @@ func TestPromotionAfterARehearsal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newMirroredTopic(t, nil)
 			r.commit(r.src, "g", "t", 2, 0)
-			r.promote(api.Promotion{Topics: onlyT})
+			r.promote(mirrorapi.Promotion{Topics: onlyT})
 			r.commit(r.dst, "g", "t", 3, r.partition("t", 0).LeaderEpoch)
 			test(r)
-			r.promote(api.Promotion{})
+			r.promote(mirrorapi.Promotion{})
 			r.must(r.sameRecords("t"))
 			r.expectOffset("g", "t", 2)
 		})
@@ -120,25 +120,25 @@ func TestPromotionAfterARehearsal(t *testing.T) {
 
 func TestPromotionAfterAForgottenRehearsalUnderLoad(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	r.promote(api.Promotion{Topics: onlyT, QuietMs: time.Hour.Milliseconds(), Accept: []api.Kind{api.KindProducers}})
+	r.promote(mirrorapi.Promotion{Topics: onlyT, QuietMs: time.Hour.Milliseconds(), Accept: []mirrorapi.Kind{mirrorapi.KindProducers}})
 	r.produce(r.src, "t", "d=1")
-	r.staysRefused(api.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
+	r.staysRefused(mirrorapi.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
 	r.deleteTopic(r.dst, "t")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.must(r.sameRecords("t"))
 }
 
 func TestPromotionOfAPromotedMirrorNamesADeletedTopic(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.cutLink()
-	r.expect(len(r.plan(api.Cutover{Force: true}).Findings) == 0, "a promoted mirror has findings")
+	r.expect(len(r.plan(mirrorapi.Cutover{Force: true}).Findings) == 0, "a promoted mirror has findings")
 	r.HealAll()
 	r.src.Kill(r.src.broker(1))
-	r.promote(api.Promotion{}) // a script repeats it after the source was shut down
+	r.promote(mirrorapi.Promotion{}) // a script repeats it after the source was shut down
 	r.deleteTopic(r.dst, "t")
-	r.staysRefused(api.Promotion{}, "topic t was deleted at the destination")
-	r.promote(api.Promotion{Accept: []api.Kind{api.KindTopics}})
+	r.staysRefused(mirrorapi.Promotion{}, "topic t was deleted at the destination")
+	r.promote(mirrorapi.Promotion{Accept: []mirrorapi.Kind{mirrorapi.KindTopics}})
 }
 
 func TestPromotionOfASecondWaveWithTheSameGroup(t *testing.T) {
@@ -146,14 +146,14 @@ func TestPromotionOfASecondWaveWithTheSameGroup(t *testing.T) {
 	r.must(r.src.createTopic("t2", 1, 1))
 	r.commit(r.src, "g", "t", 1, 0)
 	r.commit(r.src, "g", "t2", 0, 0)
-	r.promote(api.Promotion{Topics: []string{"t2"}})
+	r.promote(mirrorapi.Promotion{Topics: []string{"t2"}})
 	r.RunFor(10 * time.Second)
 	r.join(r.dst, "g", 40*time.Second)
 	r.commit(r.src, "g", "t", 3, 0)
 	r.must(r.deleteRecords(r.src, "t", 2))
-	r.staysRefused(api.Promotion{Topics: onlyT}, "is at offset 1 of t-0 at the destination, and at 3 at the source")
-	r.expectFindings(api.Cutover{Topics: onlyT}, "!stop its consumers there for a moment", "has recently committed")
-	r.promote(api.Promotion{})
+	r.staysRefused(mirrorapi.Promotion{Topics: onlyT}, "is at offset 1 of t-0 at the destination, and at 3 at the source")
+	r.expectFindings(mirrorapi.Cutover{Topics: onlyT}, "!stop its consumers there for a moment", "has recently committed")
+	r.promote(mirrorapi.Promotion{})
 	r.expectOffset("g", "t", 3)
 }
 
@@ -166,10 +166,10 @@ func TestPromotionOfARewoundGroupAfterASmokeTest(t *testing.T) {
 		r.commit(r.src, "g", "t", 1, 0)
 		if restarts { // the coordinator no longer knows that the offset is a copy
 			r.restart(r.dst, r.dst.broker(1))
-			r.staysRefused(api.Promotion{}, "--reset-offsets --execute --group g --topic t:0 --to-offset 1")
+			r.staysRefused(mirrorapi.Promotion{}, "--reset-offsets --execute --group g --topic t:0 --to-offset 1")
 			r.commit(r.dst, "g", "t", 1, -1)
 		}
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		r.expectOffset("g", "t", 1)
 	}
 }
@@ -179,11 +179,11 @@ func TestPromotionOfARewoundGroupAfterASmokeTestThatCommits(t *testing.T) {
 	r.commit(r.src, "g", "t", 2, 0)
 	r.RunFor(15 * time.Second)
 	r.commit(r.dst, "g", "t", 3, r.partition("t", 0).LeaderEpoch)
-	r.expectFindings(api.Cutover{}, "have read on at the destination")
+	r.expectFindings(mirrorapi.Cutover{}, "have read on at the destination")
 	r.commit(r.src, "g", "t", 1, 0)
-	r.staysRefused(api.Promotion{}, "so it would skip records")
+	r.staysRefused(mirrorapi.Promotion{}, "so it would skip records")
 	r.commit(r.dst, "g", "t", 1, -1)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expectOffset("g", "t", 1)
 }
 
@@ -196,7 +196,7 @@ func TestPromotionAfterACoordinatorHasMissedTheEndOfARehearsal(t *testing.T) {
 		r.commit(r.src, group, "t", 1, 0)
 	}
 	r.must(r.create(r.spec("t")))
-	r.promote(api.Promotion{Topics: onlyT})
+	r.promote(mirrorapi.Promotion{Topics: onlyT})
 	for _, group := range groups {
 		r.commit(r.dst, group, "t", 3, r.partition("t", 0).LeaderEpoch)
 	}
@@ -204,7 +204,7 @@ func TestPromotionAfterACoordinatorHasMissedTheEndOfARehearsal(t *testing.T) {
 	r.deleteTopic(r.dst, "t")
 	r.RunFor(15 * time.Second)
 	r.dst.Restart(r.dst.broker(2))
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	for _, group := range groups {
 		r.expectOffset(group, "t", 1)
 	}
@@ -226,7 +226,7 @@ func TestMirrorLeavesOutTheOffsetsOfAnEarlierTopicAtTheSource(t *testing.T) {
 	r.produce(r.src, "t", "a=2", "b=2", "c=2")
 	r.RunFor(10 * time.Second)
 	r.must(r.create(r.spec("t")))
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	for _, group := range groups {
 		r.expectOffset(group, "t", -1)
 	}
@@ -241,13 +241,13 @@ func TestPromotionAwaitsAGroupThatTheSourceHides(t *testing.T) {
 	r.grant(r.src, denyDescribe("local")...)
 	r.commit(r.src, "g", "t", 3, 0)
 	r.commit(r.dst, "local", "t", 2, r.partition("t", 0).LeaderEpoch)
-	r.staysRefused(api.Promotion{}, "grant Describe on it")
+	r.staysRefused(mirrorapi.Promotion{}, "grant Describe on it")
 	r.expect(strings.Contains(r.problems(), `group "g"`) && !strings.Contains(r.problems(), "local"), "the problems are %q", r.problems())
-	r.must(r.alterMirror(api.Spec{Throttle: new(int64(1 << 30))}))
+	r.must(r.alterMirror(mirrorapi.Spec{Throttle: new(int64(1 << 30))}))
 	r.restart(r.dst, r.dst.broker(1))
-	r.staysRefused(api.Promotion{}, "grant Describe on it")
+	r.staysRefused(mirrorapi.Promotion{}, "grant Describe on it")
 	r.revoke(r.src, denyDescribe("g")...)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expectOffset("g", "t", 3)
 }
 
@@ -271,14 +271,14 @@ func TestPromotionAwaitsAHiddenGroupWhoseCopyWasDeleted(t *testing.T) {
 				r.commit(r.src, "g", topic, 0, 0)
 			}
 			r.RunFor(20 * time.Second)
-			r.promote(api.Promotion{Topics: onlyT})
+			r.promote(mirrorapi.Promotion{Topics: onlyT})
 			r.grant(r.src, denyDescribe("g")...)
 			r.deleteTopic(r.dst, "t")
 			r.RunFor(15 * time.Second)
 			c.meanwhile(r)
-			r.staysRefused(api.Promotion{Topics: onlyT}, "grant Describe on it")
+			r.staysRefused(mirrorapi.Promotion{Topics: onlyT}, "grant Describe on it")
 			r.revoke(r.src, denyDescribe("g")...)
-			r.promote(api.Promotion{})
+			r.promote(mirrorapi.Promotion{})
 			r.expectOffset("g", "t", 0)
 		})
 	}
@@ -290,8 +290,8 @@ func TestPromotionOnlyWarnsOfALocalGroupThatTheSourceRefuses(t *testing.T) {
 	r.grant(r.src, denyDescribe("console")...)
 	r.join(r.dst, "console", 6*time.Second)
 	r.RunFor(15 * time.Second)
-	done := r.promote(api.Promotion{})
-	r.expect(slices.ContainsFunc(done.Findings, func(f api.Finding) bool { return f.Group == "console" && !f.Blocks }), "the findings are %v", done.Findings)
+	done := r.promote(mirrorapi.Promotion{})
+	r.expect(slices.ContainsFunc(done.Findings, func(f mirrorapi.Finding) bool { return f.Group == "console" && !f.Blocks }), "the findings are %v", done.Findings)
 }
 
 func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
@@ -304,16 +304,16 @@ func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
 		r.must(r.create(r.spec("t")))
 		r.must(r.src.Shutdown(r.src.broker(2)))
 		r.RunFor(10 * time.Second)
-		r.expectFindings(api.Cutover{}, "replication factor 1", "it has committed all its records")
+		r.expectFindings(mirrorapi.Cutover{}, "replication factor 1", "it has committed all its records")
 		r.produceUncommitted("t")
-		r.staysRefused(api.Promotion{Accept: []api.Kind{api.KindRecords, api.KindProducers}}, "[min-isr] t-0 has 1 in-sync replicas")
+		r.staysRefused(mirrorapi.Promotion{Accept: []mirrorapi.Kind{mirrorapi.KindRecords, mirrorapi.KindProducers}}, "[min-isr] t-0 has 1 in-sync replicas")
 		if accepts {
-			progress := r.promote(api.Promotion{Accept: []api.Kind{api.KindMinISR}})
+			progress := r.promote(mirrorapi.Promotion{Accept: []mirrorapi.Kind{mirrorapi.KindMinISR}})
 			r.expect(progress.Forced && progress.Findings[0].Blocks && progress.Partitions[0].End == 1, "the promotion reports %+v", progress)
 			continue
 		}
 		r.src.Restart(r.src.broker(2))
-		r.expect(r.promote(api.Promotion{}).Partitions[0].End == 2, "the acknowledged record is missing")
+		r.expect(r.promote(mirrorapi.Promotion{}).Partitions[0].End == 2, "the acknowledged record is missing")
 	}
 }
 
@@ -321,9 +321,9 @@ func TestFailoverDeletesNoRecord(t *testing.T) {
 	r := newMirroredTopic(t, nil, "retention.ms=20000")
 	r.cutLink()
 	r.RunFor(time.Minute)
-	r.expectFindings(api.Cutover{Force: true}, "t-0 ends at offset 3, and may lack the records of the last", "group offsets were last copied",
+	r.expectFindings(mirrorapi.Cutover{Force: true}, "t-0 ends at offset 3, and may lack the records of the last", "group offsets were last copied",
 		"retention.ms=20000, and would delete up to 3 expired offsets")
-	notes := r.promote(api.Promotion{Force: true}).Notes
+	notes := r.promote(mirrorapi.Promotion{Force: true}).Notes
 	r.RunFor(10 * time.Second)
 	r.expect(len(r.records(r.dst)) == 3 && strings.Contains(notes[0], "apply-retention") && strings.Contains(r.problems(), "apply-retention"),
 		"the topic has %q, and the notes are %q", r.records(r.dst), notes)
@@ -335,12 +335,12 @@ func TestFailoverDeletesNoRecord(t *testing.T) {
 
 func TestPromotionAnnouncesWhatTheRetentionDeletes(t *testing.T) {
 	r := newMirroredTopic(t, []string{"log.retention.check.interval.ms=3600000", "log.initial.task.delay.ms=3600000"}, "retention.ms=20000")
-	r.expectFindings(api.Cutover{})
+	r.expectFindings(mirrorapi.Cutover{})
 	r.RunFor(time.Minute)
-	progress, _ := r.attempt(api.Promotion{Announce: true})
+	progress, _ := r.attempt(mirrorapi.Promotion{Announce: true})
 	r.expect(progress.IsAnnouncement && strings.Contains(progress.Findings[0].Text, "deletes up to 3 expired offsets"), "the attempt reports %+v", progress)
-	r.expect(r.partition("t", 0).State == api.Copying, "the topic is sealed before the announcement")
-	r.promote(api.Promotion{})
+	r.expect(r.partition("t", 0).State == mirrorapi.Copying, "the topic is sealed before the announcement")
+	r.promote(mirrorapi.Promotion{})
 }
 
 func TestMirrorCopiesTheSettingsOfTopicsAndGroups(t *testing.T) {
@@ -367,11 +367,11 @@ func TestMirrorCopiesTheSettingsOfTopicsAndGroups(t *testing.T) {
 	r.alterConfig(r.src, image.ResourceGroup, "g", "share.auto.offset.reset", "")
 	expectSettings(image.ResourceTopic, "t", map[string]string{"segment.bytes": "3000000", "flush.messages": "", "min.insync.replicas": "1"})
 	expectSettings(image.ResourceGroup, "g", map[string]string{"share.isolation.level": "read_committed", "share.auto.offset.reset": ""})
-	r.expectFindings(api.Cutover{}, "sets local.retention.ms=1000", "--topic t --add-config segment.bytes=4000000",
+	r.expectFindings(mirrorapi.Cutover{}, "sets local.retention.ms=1000", "--topic t --add-config segment.bytes=4000000",
 		"inherits message.timestamp.after.max.ms=5000", "group strict sets share.delivery.count.limit=20")
 
 	r.alterConfig(r.src, image.ResourceGroup, "g", "share.isolation.level", "read_uncommitted")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	expectSettings(image.ResourceGroup, "g", map[string]string{"share.isolation.level": "read_uncommitted"})
 }
 
@@ -396,10 +396,10 @@ func TestMirrorCopiesTheStartOffsetsOfShareGroups(t *testing.T) {
 			return kerr.FromCode(resp.(*protocol.AlterShareGroupOffsetsResponse).ErrorCode)
 		})
 		r.RunFor(20 * time.Second)
-		groups := r.plan(api.Cutover{}).Groups
+		groups := r.plan(mirrorapi.Cutover{}).Groups
 		r.expect(len(groups) == 1 && groups[0].IsShare && groups[0].Offsets[0].Destination == start, "the groups are %+v, want offset %d", groups, start)
 	}
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 }
 
 func TestPromotionRightAfterCreate(t *testing.T) {
@@ -407,12 +407,12 @@ func TestPromotionRightAfterCreate(t *testing.T) {
 	r.must(r.src.createTopic("t", 1, 1))
 	r.produce(r.src, "t", "a=1")
 	r.must(r.create(r.spec("t.*")))
-	progress, err := askMirror[api.Progress](r, protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Topics: onlyT})
+	progress, err := askMirror[mirrorapi.Progress](r, protocol.MirrorPromote, mirrorapi.Promotion{Mirror: mirrorName, Topics: onlyT})
 	r.expect(err == nil && !progress.Done, "the first attempt got %+v, %v", progress, err)
-	r.promote(api.Promotion{Topics: onlyT})
+	r.promote(mirrorapi.Promotion{Topics: onlyT})
 	r.must(r.sameRecords("t"))
 	for _, name := range []string{"other", "typo"} {
-		_, err = askMirror[api.Progress](r, protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Topics: []string{name}})
+		_, err = askMirror[mirrorapi.Progress](r, protocol.MirrorPromote, mirrorapi.Promotion{Mirror: mirrorName, Topics: []string{name}})
 		r.refused(err, "has no topic")
 	}
 }
@@ -423,8 +423,8 @@ func TestMirrorCanBeAlteredBesideAnUnrelatedTopic(t *testing.T) {
 		r.must(errors.Join(r.dst.createTopic(name, 1, 1), r.src.createTopic(name, 1, 1)))
 	}
 	r.RunFor(time.Second)
-	r.must(r.alterMirror(api.Spec{Throttle: new(int64(1 << 20))}))
-	r.refused(r.alterMirror(api.Spec{Topics: new(".*")}), "topic u exists here")
+	r.must(r.alterMirror(mirrorapi.Spec{Throttle: new(int64(1 << 20))}))
+	r.refused(r.alterMirror(mirrorapi.Spec{Topics: new(".*")}), "topic u exists here")
 }
 
 func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
@@ -435,7 +435,7 @@ func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
 	}
 	r.RunFor(15 * time.Second)
 	age := func() time.Duration { return r.dst.broker(1).node.Mirrors().Lags()[0].OffsetsAge }
-	copied := slices.DeleteFunc(r.plan(api.Cutover{}).Groups, func(g api.Group) bool { return g.Offsets[0].Destination != 2 })
+	copied := slices.DeleteFunc(r.plan(mirrorapi.Cutover{}).Groups, func(g mirrorapi.Group) bool { return g.Offsets[0].Destination != 2 })
 	r.expect(len(copied) == groups && age() < 7*time.Second, "%d groups are copied, %v ago", len(copied), age())
 	r.cutLink()
 	r.RunFor(time.Minute)
@@ -450,8 +450,8 @@ func TestPromotionSetsWhatWouldHarmAStandby(t *testing.T) {
 		r.alterConfig(r.src, image.ResourceTopic, "t", unclean, "true")
 		r.RunFor(15 * time.Second)
 		r.expect(r.setting("t", unclean)+r.setting("t", "preallocate") == "", "a standby has a risky setting")
-		r.expectFindings(api.Cutover{})
-		r.promote(api.Promotion{Force: force})
+		r.expectFindings(mirrorapi.Cutover{})
+		r.promote(mirrorapi.Promotion{Force: force})
 		r.expect(r.setting("t", unclean) == want && r.setting("t", "preallocate") == want, "with force=%v, the settings are not %q", force, want)
 	}
 }
@@ -474,7 +474,7 @@ func TestMirrorCopiesOnBelowItsOwnMinISR(t *testing.T) {
 		return nil
 	})
 	r.dst.Restart(r.dst.broker(2))
-	r.expect(r.promote(api.Promotion{}).Partitions[0].HighWatermark == 1+batches, "records are missing")
+	r.expect(r.promote(mirrorapi.Promotion{}).Partitions[0].HighWatermark == 1+batches, "records are missing")
 }
 
 func TestFailoverNamesATopicBelowItsMinISR(t *testing.T) {
@@ -483,6 +483,6 @@ func TestFailoverNamesATopicBelowItsMinISR(t *testing.T) {
 	r.must(r.create(r.spec("t.*")))
 	r.awaitSame("t", "t2")
 	r.must(r.dst.Shutdown(r.dst.broker(2)))
-	notes := strings.Join(r.promote(api.Promotion{Force: true}).Notes, "\n")
+	notes := strings.Join(r.promote(mirrorapi.Promotion{Force: true}).Notes, "\n")
 	r.expect(strings.Contains(notes, `["t"] have fewer in-sync replicas`), "the notes are %q", notes)
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
@@ -146,7 +146,7 @@ func TestMirrorThatMissesATombstone(t *testing.T) {
 		r.produce(r.src, "t", "a", "c=2")
 		r.idle(pause)
 		r.must(r.do(protocol.MirrorResume))
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		r.must(r.sameTable("t"))
 		r.expect(r.hasLogged(restoredWarning) == (pause > 10*time.Second), "after %v, the log has %q", pause, r.logged)
 	}
@@ -157,7 +157,7 @@ func TestMirrorThatGetsItsFirstRecordsLate(t *testing.T) {
 	r := newMirrorRun(t, 1, oneNode("log.cleaner.backoff.ms=200", smallCleaner), oneNode(smallCleaner))
 	r.must(r.src.createTopic("t", 1, 1, "cleanup.policy=compact", "delete.retention.ms=2000", "segment.ms=1000", "min.cleanable.dirty.ratio=0"))
 	r.must(r.create(r.spec("t")))
-	r.awaitState("t", api.Copying, "")
+	r.awaitState("t", mirrorapi.Copying, "")
 	r.Cut(r.src.broker(1).name, r.dst.broker(1).name)
 	r.produce(r.src, "t", "a=1", "b=1")
 	r.produce(r.src, "t", "a")
@@ -188,7 +188,7 @@ func TestMirrorAsksForTheSourcesDeleteRetention(t *testing.T) {
 func TestMirrorKeepsItsTableWhileItLooksForDeletions(t *testing.T) {
 	r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, quickCompaction...)
 	before, _, _, _ := committedRecords(r.dst, "t", 0)
-	_, err := askMirror[api.Plan](r, protocol.MirrorAlter, api.Spec{Mirror: mirrorName, Throttle: new(int64(100))})
+	_, err := askMirror[mirrorapi.Plan](r, protocol.MirrorAlter, mirrorapi.Spec{Mirror: mirrorName, Throttle: new(int64(100))})
 	r.must(errors.Join(err, r.do(protocol.MirrorPause)))
 	r.produce(r.src, "t", "a")
 	for i := range 20 {
@@ -196,15 +196,15 @@ func TestMirrorKeepsItsTableWhileItLooksForDeletions(t *testing.T) {
 	}
 	r.idle(40 * time.Second)
 	r.must(r.do(protocol.MirrorResume))
-	r.awaitState("t", api.Starting, "missed deletions")
-	_, err = r.attempt(api.Promotion{})
+	r.awaitState("t", mirrorapi.Starting, "missed deletions")
+	_, err = r.attempt(mirrorapi.Promotion{})
 	r.refused(err, "missed deletions")
-	r.awaitState("t", api.Stopped, "takes longer") // at this rate
+	r.awaitState("t", mirrorapi.Stopped, "takes longer") // at this rate
 	r.must(r.do(protocol.MirrorResume))
-	r.awaitState("t", api.Starting, "missed deletions")
+	r.awaitState("t", mirrorapi.Starting, "missed deletions")
 
 	r.src.Kill(r.src.broker(1))
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	after, _, _, _ := committedRecords(r.dst, "t", 0)
 	r.expect(slices.Equal(before, after), "the mirror has changed from %q to %q", before, after)
 }
@@ -275,7 +275,7 @@ func TestMirrorDeletionSeeds(t *testing.T) {
 			r.dst.Restart(leader)
 			r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() })
 
-			r.promote(api.Promotion{})
+			r.promote(mirrorapi.Promotion{})
 			want, err := r.sameCommittedTable("t")
 			r.must(err)
 			r.expect(!r.hasLogged("Set a log aside"), "a follower has taken the source's gaps for its leader's compaction")

@@ -11,18 +11,18 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
 // reverse exchanges the roles of the clusters.
 func (r *mirrorRun) reverse() { r.src, r.dst = r.dst, r.src }
 
-func (r *mirrorRun) failBack(topics string, dryRun bool) (api.Plan, error) {
+func (r *mirrorRun) failBack(topics string, dryRun bool) (mirrorapi.Plan, error) {
 	spec := r.spec(topics)
 	spec.Failback, spec.DryRun = true, dryRun
-	return askMirror[api.Plan](r, protocol.MirrorCreate, spec)
+	return askMirror[mirrorapi.Plan](r, protocol.MirrorCreate, spec)
 }
 
 // setAside describes the records that a broker has set aside for a partition, like committedRecords.
@@ -65,7 +65,7 @@ func (r *mirrorRun) records(c *Cluster) []string {
 // failOverAndDiverge fails topic t over, writes to both clusters, and reverses their roles.
 func (r *mirrorRun) failOverAndDiverge(atOldSource func()) {
 	r.cutLink()
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.applyRetention()
 	atOldSource()
 	for i := range 4 {
@@ -107,8 +107,8 @@ func TestFailbackCopiesOnlyTheDifference(t *testing.T) {
 	before := r.records(r.dst)
 	plan, err := r.failBack("t.*", true)
 	r.must(err)
-	want := api.PlannedCut{Topic: "t", Common: 3, End: 6, FirstOpen: 2}
-	r.expect(slices.Equal(plan.Cuts, []api.PlannedCut{want}) && len(plan.Topics) == 1, "the plan is %+v", plan)
+	want := mirrorapi.PlannedCut{Topic: "t", Common: 3, End: 6, FirstOpen: 2}
+	r.expect(slices.Equal(plan.Cuts, []mirrorapi.PlannedCut{want}) && len(plan.Topics) == 1, "the plan is %+v", plan)
 	r.expect(len(r.entries()) == 0 && slices.Equal(r.records(r.dst), before), "the dry run has changed something")
 
 	// A follower is down during the cut, and until after the promotion.
@@ -122,7 +122,7 @@ func TestFailbackCopiesOnlyTheDifference(t *testing.T) {
 	r.awaitSame("t")
 	_, err = r.tryProduce(r.dst, "t", r.batchOf("late=1"))
 	r.expect(errors.Is(err, kerr.PolicyViolation), "a write got %v", err)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.await(func() error {
 		if err := r.do(protocol.MirrorDelete); err == nil || !strings.Contains(err.Error(), "may not have set aside") {
 			return fmt.Errorf("deleting the mirror without a replica got %w", err)
@@ -172,7 +172,7 @@ func TestMirrorAnswersAnEpochOfTheSource(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.restart(r.dst, r.dst.broker(1))
 	r.produce(r.src, "t", "d=1")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.produce(r.dst, "t", "local=1")
 	own := knownImage(r.dst).Topics.Partition("t", 0).LeaderEpoch
 	r.expect(own > 1<<20 && r.endOfEpoch(1<<20) == 3 && r.endOfEpoch(own) == 5, "the leader epoch is %d", own)
@@ -217,7 +217,7 @@ func TestFailbackOfACompactedTopic(t *testing.T) {
 	before := r.records(r.dst)
 	plan, err := r.failBack("t", false)
 	r.must(err)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.must(r.sameTable("t"))
 	r.expect(plan.Cuts[0].Whole && slices.Equal(tableOf(r.setAside(r.dst.broker(1), "t", 0)), tableOf(before)), "the plan is %+v", plan)
 }
@@ -235,7 +235,7 @@ func TestFailbackAfterRetention(t *testing.T) {
 		}
 		_, err := r.failBack("t", false)
 		r.must(err)
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		got, want := r.records(r.dst), r.records(r.src)
 		r.expect(len(got) >= 2 && slices.Equal(got, want[len(want)-len(got):]), "the topic has %q, and its source %q", got, want)
 		saved := r.setAside(r.dst.broker(1), "t", 0)
@@ -260,7 +260,7 @@ func TestFailbackRefusals(t *testing.T) {
 	r.expect(len(r.entries()) == 0, "something was created")
 
 	r.src, r.dst = a, b
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.reverse()
 	r.must(r.addPartitions(a, "t", 2))
 	_, err := r.failBack("t", false)
@@ -284,7 +284,7 @@ func TestFailoverDuringAFailback(t *testing.T) {
 		r.commit(r.src, "g", "t", 5, 0)
 	})
 	r.failBackPaused()
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	_, p, _ := leaderReplica(r.dst, "t", 0)
 	r.expect(p.Log().LastStableOffset() == 5 && len(p.Log().AbortedTxns(0, 5)) == 1, "the transaction is not aborted")
 	r.expect(r.committed("g", "t").CommittedOffset == 4, "the group would skip a record")

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // sealDuringAnAppend starts a failover, which has to wait for an append of offset 3 that release lets run.
@@ -14,7 +14,7 @@ func (r *mirrorRun) sealDuringAnAppend() (release func()) {
 	release = r.dst.broker(1).machine.HoldJobs("append mirrored records")
 	r.produce(r.src, "t", "d=1")
 	r.RunFor(time.Second)
-	_, err := r.attempt(api.Promotion{Force: true})
+	_, err := r.attempt(mirrorapi.Promotion{Force: true})
 	r.refused(err, "are being written")
 	return release
 }
@@ -25,7 +25,7 @@ func TestFailoverAwaitsAnAppendInFlight(t *testing.T) {
 	_, err := r.tryProduce(r.dst, "t", r.batchOf("early=1"))
 	r.refused(err, "POLICY_VIOLATION")
 	release()
-	report := r.promote(api.Promotion{Force: true}).Partitions[0]
+	report := r.promote(mirrorapi.Promotion{Force: true}).Partitions[0]
 	r.expect(report.End == 4, "the report is %+v", report)
 	r.must(r.sameRecords("t"))
 }
@@ -41,7 +41,7 @@ func TestPromotionAfterAnInterruptionChecksTheSourceAgain(t *testing.T) {
 			r.must(r.do(protocol.MirrorResume))
 			r.awaitSame("t")
 		}
-		r.expect(!r.promote(api.Promotion{}).Forced, "the promotion was a failover")
+		r.expect(!r.promote(mirrorapi.Promotion{}).Forced, "the promotion was a failover")
 		r.must(r.sameRecords("t"))
 		r.expect(r.committed("g", "t").CommittedOffset == 5, "the group's last offset was not copied")
 	}
@@ -56,7 +56,7 @@ func TestFailoverWithoutALeaderWatchesTheOtherPartitions(t *testing.T) {
 	other, _, err := leaderReplica(r.dst, "t", 1)
 	r.must(err)
 	r.must(r.dst.Shutdown(other))
-	r.expect(r.promote(api.Promotion{Force: true}).Partitions[1].End < 0, "t-1 had a leader")
+	r.expect(r.promote(mirrorapi.Promotion{Force: true}).Partitions[1].End < 0, "t-1 had a leader")
 	r.dst.Restart(other)
 	r.RunFor(15 * time.Second)
 	r.expect(r.hasCondition(condition.MirrorSourceWritten) != nil, "a condition without a write")

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // TestMirrorOperatorSeeds takes the steps of a migration in any order: rehearsals, waves, smoke tests, deleted topics,
@@ -160,7 +160,7 @@ func (o *operator) smokeTest(*movingTopic) {
 // tryToPromote repeats attempts for some seconds, and checks the topics if one is done. No name means the whole mirror.
 func (o *operator) tryToPromote(names ...string) (err error) {
 	for range 4 {
-		if _, err = o.attempt(api.Promotion{Topics: names}); err == nil {
+		if _, err = o.attempt(mirrorapi.Promotion{Topics: names}); err == nil {
 			break
 		}
 		o.RunFor(time.Second)
@@ -222,7 +222,7 @@ func (o *operator) recreate(t *movingTopic) {
 	o.deleteTopic(o.src, t.name)
 	o.RunFor(time.Second)
 	o.createAtSource(t)
-	o.promote(api.Promotion{Force: true, Topics: []string{t.name}})
+	o.promote(mirrorapi.Promotion{Force: true, Topics: []string{t.name}})
 	t.isLeftOver = true
 }
 

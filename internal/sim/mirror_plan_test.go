@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
-func (r *mirrorRun) findings() string { return fmt.Sprint(r.plan(api.Cutover{}).Findings) }
+func (r *mirrorRun) findings() string { return fmt.Sprint(r.plan(mirrorapi.Cutover{}).Findings) }
 
 func (r *mirrorRun) expectFinding(text string, want bool) {
 	r.t.Helper()
@@ -38,31 +38,31 @@ func TestPromotionAwaitsALostRemoteTier(t *testing.T) {
 		objects[key] = body
 	}
 	maps.DeleteFunc(r.Bucket().Objects, func(key string, _ []byte) bool { return strings.HasPrefix(key, "mirror/") })
-	r.staysRefused(api.Promotion{}, "cannot read the tiered records of t-0")
+	r.staysRefused(mirrorapi.Promotion{}, "cannot read the tiered records of t-0")
 	r.expectFinding("ottla topics --delete --topic t", true)
 	r.deleteTopic(r.dst, "t")
 	r.RunFor(10 * time.Second)
 	r.awaitRemote(r.dst, 60)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expectSameValues(0, 60)
 }
 
 func TestPromotionAfterAClientHasRecreatedAnEarlierWave(t *testing.T) {
 	r := newMirroredTopic(t, nil)
-	r.promote(api.Promotion{Topics: []string{"t"}})
+	r.promote(mirrorapi.Promotion{Topics: []string{"t"}})
 	r.deleteTopic(r.src, "t")
 	r.must(r.src.createTopic("t", 1, 1))
 	r.RunFor(time.Second)
-	r.expectFindings(api.Cutover{}, "without records")
+	r.expectFindings(mirrorapi.Cutover{}, "without records")
 	r.deleteTopic(r.src, "t")
 	r.RunFor(time.Second)
 	r.expectFinding("re-created", false)
 	r.must(r.src.createTopic("t", 1, 1))
 	r.RunFor(time.Second)
 	r.produce(r.src, "t", "late=1")
-	r.expectFindings(api.Cutover{}, "!--exclude")
-	r.must(r.alterMirror(api.Spec{Exclude: new("t")}))
-	r.promote(api.Promotion{})
+	r.expectFindings(mirrorapi.Cutover{}, "!--exclude")
+	r.must(r.alterMirror(mirrorapi.Spec{Exclude: new("t")}))
+	r.promote(mirrorapi.Promotion{})
 }
 
 func TestPromotionWarnsOfWhatStaysBehind(t *testing.T) {
@@ -80,5 +80,5 @@ func TestPromotionWarnsOfWhatStaysBehind(t *testing.T) {
 	r.expectFinding("__consumer_offsets", false)
 	r.RunFor(20 * time.Second)
 	r.expectFinding("has recently committed", false)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -27,7 +27,7 @@ func TestFailoverRaisesCopiedOffsetsToTheLogStart(t *testing.T) {
 	r.commit(r.dst, "local", "t", 1, r.partition("t", 0).LeaderEpoch)
 	r.RunFor(6 * time.Second) // a copy of the groups now waits for the source
 	began := r.Now()
-	progress, err := r.attempt(api.Promotion{Force: true})
+	progress, err := r.attempt(mirrorapi.Promotion{Force: true})
 	r.must(err)
 	r.expect(r.Now()-began < time.Second, "the failover took %v", r.Now()-began)
 	r.expect(len(progress.Notes) == 2 && strings.Contains(progress.Notes[0], `["old"]`), "the notes are %q", progress.Notes)
@@ -45,7 +45,7 @@ func TestFailoverReportsAGroupWithMembersBelowTheLogStart(t *testing.T) {
 	join.Protocols = []protocol.JoinGroupRequestProtocol{{Name: "range"}}
 	_, err := r.dst.request(r.dst.broker(1), join, 3)
 	r.must(err)
-	notes := r.promote(api.Promotion{Force: true}).Notes
+	notes := r.promote(mirrorapi.Promotion{Force: true}).Notes
 	r.expect(len(notes) == 2 && strings.Contains(notes[0], `["old"] have members here`), "the notes are %q", notes)
 }
 
@@ -54,7 +54,7 @@ func TestPromotionKeepsAnOffsetBelowTheSourcesLogStart(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.purgeAfterACopy()
 	r.HealAll()
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expect(r.committed("old", "t").CommittedOffset == 1, "the offset is not the source's")
 }
 
@@ -70,7 +70,7 @@ func TestFailoverRaisesOffsetsThatAFailbackHasLowered(t *testing.T) {
 	r.must(r.deleteRecords(r.src, "t", 4))
 	r.RunFor(10 * time.Second)
 	r.expect(r.committed("g", "t").CommittedOffset == 3, "the group is not at the cut")
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.expect(r.committed("g", "t").CommittedOffset == 4, "the group is below the log start")
 }
 
@@ -86,7 +86,7 @@ func TestFailoverAwaitsACoordinatorForALimitedTime(t *testing.T) {
 		if returns {
 			r.After(3*time.Second, "load", func() { m.machine.Do("load", func() { groups.OnElection(partition, epoch) }) })
 		}
-		notes := strings.Join(r.promote(api.Promotion{Force: true}).Notes, " ")
+		notes := strings.Join(r.promote(mirrorapi.Promotion{Force: true}).Notes, " ")
 		r.expect(strings.Contains(notes, "could not be checked") != returns, "the notes are %q", notes)
 		r.expect(!returns || r.committed("old", "t").CommittedOffset == 2, "the group is below the log start")
 	}
@@ -110,11 +110,11 @@ func TestFailoverAwaitsTheFollowersOfARestartedLog(t *testing.T) {
 	r.Cut(leader.name, follower.name)
 	r.must(r.do(protocol.MirrorResume))
 	r.expect(r.RunUntil(5*time.Second, func() bool { return replica.Log().StartOffset() == 3 }), "the log does not restart")
-	progress, err := api.Result[api.Progress](r.dst.request(third, api.Request(protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Force: true}), 0))
+	progress, err := mirrorapi.Result[mirrorapi.Progress](r.dst.request(third, mirrorapi.Request(protocol.MirrorPromote, mirrorapi.Promotion{Mirror: mirrorName, Force: true}), 0))
 	r.must(err)
 	r.expect(!progress.Done && strings.Contains(strings.Join(progress.Waiting, " "), "are being written"), "the failover got %+v", progress)
 	r.HealAll()
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	for _, log := range replicaLogs(r.dst, "t", 0) {
 		r.expect(log.EndOffset() == 3, "%s ends at offset %d", log.Dir(), log.EndOffset())
 	}
@@ -133,7 +133,7 @@ func TestFailoverAwaitsNoCoordinatorForLong(t *testing.T) {
 					r.Cut(m.name, r.src.broker(1).name)
 				}
 			}
-			r.dst.send("promote", asked, api.Request(protocol.MirrorPromote, api.Promotion{Mirror: mirrorName}), 0, func(protocol.Response, error) {})
+			r.dst.send("promote", asked, mirrorapi.Request(protocol.MirrorPromote, mirrorapi.Promotion{Mirror: mirrorName}), 0, func(protocol.Response, error) {})
 			r.RunFor(time.Second)
 		}},
 		"a broker freezes while another's coordinator has failed": {20 * time.Second, func(r *mirrorRun, asked, other *Member) {
@@ -155,10 +155,10 @@ func TestFailoverAwaitsNoCoordinatorForLong(t *testing.T) {
 			asked, _, err := leaderReplica(r.dst, "t", 0)
 			r.must(err)
 			c.fault(r, asked, r.dst.broker(asked.ID%3+1))
-			var progress api.Progress
-			req := api.Request(protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Force: true})
+			var progress mirrorapi.Progress
+			req := mirrorapi.Request(protocol.MirrorPromote, mirrorapi.Promotion{Mirror: mirrorName, Force: true})
 			rpc.NewClient(r.dst.client, asked.addr, "sim").Send(req, 0, c.limit, func(resp protocol.Response, err error) {
-				progress, _ = api.Result[api.Progress](resp, err)
+				progress, _ = mirrorapi.Result[mirrorapi.Progress](resp, err)
 			})
 			r.expect(r.RunUntil(c.limit, func() bool { return progress.Done }), "after %v, the failover has got %+v", c.limit, progress)
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -132,36 +132,36 @@ func askMirror[Resp, Req any](r *mirrorRun, op protocol.MirrorOp, body Req) (Res
 	var a response
 	r.dst.client.Do("ask", func() {
 		conn := rpc.NewClient(r.dst.client, r.dst.broker(-1).addr, "sim")
-		conn.Send(api.Request(op, body), 0, 20*time.Second, func(resp protocol.Response, err error) {
+		conn.Send(mirrorapi.Request(op, body), 0, 20*time.Second, func(resp protocol.Response, err error) {
 			a = response{resp, err, true}
 			conn.Close()
 		})
 	})
 	r.RunUntil(time.Minute, func() bool { return a.done })
-	return api.Result[Resp](a.resp, a.err)
+	return mirrorapi.Result[Resp](a.resp, a.err)
 }
 
-func (r *mirrorRun) spec(topics string) api.Spec {
-	spec := api.Spec{Mirror: mirrorName, Topics: &topics}
+func (r *mirrorRun) spec(topics string) mirrorapi.Spec {
+	spec := mirrorapi.Spec{Mirror: mirrorName, Topics: &topics}
 	for _, m := range r.src.Brokers() {
 		spec.Source = append(spec.Source, m.addr)
 	}
 	return spec
 }
 
-func (r *mirrorRun) create(spec api.Spec) error {
-	_, err := askMirror[api.Plan](r, protocol.MirrorCreate, spec)
+func (r *mirrorRun) create(spec mirrorapi.Spec) error {
+	_, err := askMirror[mirrorapi.Plan](r, protocol.MirrorCreate, spec)
 	return err
 }
 
 func (r *mirrorRun) do(op protocol.MirrorOp) error {
-	_, err := askMirror[api.Empty](r, op, api.Name{Mirror: mirrorName})
+	_, err := askMirror[mirrorapi.Empty](r, op, mirrorapi.Name{Mirror: mirrorName})
 	return err
 }
 
 // partition returns the description of a partition, which is empty if that fails.
-func (r *mirrorRun) partition(topic string, index int) api.Partition {
-	mirrors, _ := askMirror[[]api.Mirror](r, protocol.MirrorDescribe, api.Name{Mirror: mirrorName})
+func (r *mirrorRun) partition(topic string, index int) mirrorapi.Partition {
+	mirrors, _ := askMirror[[]mirrorapi.Mirror](r, protocol.MirrorDescribe, mirrorapi.Name{Mirror: mirrorName})
 	for _, m := range mirrors {
 		for _, t := range m.Topics {
 			if t.Name == topic && index < len(t.Partitions) {
@@ -169,7 +169,7 @@ func (r *mirrorRun) partition(topic string, index int) api.Partition {
 			}
 		}
 	}
-	return api.Partition{}
+	return mirrorapi.Partition{}
 }
 
 func (r *mirrorRun) awaitState(topic, state, cause string) {
@@ -183,16 +183,16 @@ func (r *mirrorRun) awaitState(topic, state, cause string) {
 }
 
 // attempt makes one attempt at a promotion, and returns an error unless that is done.
-func (r *mirrorRun) attempt(p api.Promotion) (api.Progress, error) {
+func (r *mirrorRun) attempt(p mirrorapi.Promotion) (mirrorapi.Progress, error) {
 	p.Mirror = mirrorName
-	progress, err := askMirror[api.Progress](r, protocol.MirrorPromote, p)
+	progress, err := askMirror[mirrorapi.Progress](r, protocol.MirrorPromote, p)
 	if err == nil && !progress.Done {
 		err = fmt.Errorf("the promotion waits: %q", progress.Waiting)
 	}
 	return progress, err
 }
 
-func (r *mirrorRun) promote(p api.Promotion) (progress api.Progress) {
+func (r *mirrorRun) promote(p mirrorapi.Promotion) (progress mirrorapi.Progress) {
 	r.t.Helper()
 	r.await(func() (err error) {
 		progress, err = r.attempt(p)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -165,11 +165,11 @@ func (s *mirrorSeed) stopWorkload() {
 }
 
 // promoteThroughStorm repeats attempts while faults hit the destination, so that some are interrupted.
-func (s *mirrorSeed) promoteThroughStorm(p api.Promotion) {
+func (s *mirrorSeed) promoteThroughStorm(p mirrorapi.Promotion) {
 	p.Mirror = mirrorName
 	for range 4 {
 		s.dst.client.AfterFunc(s.Crashes.Between(0, 50*time.Millisecond), func() {
-			s.dst.send("promote", s.dst.broker(-1), api.Request(protocol.MirrorPromote, p), 0, func(protocol.Response, error) {})
+			s.dst.send("promote", s.dst.broker(-1), mirrorapi.Request(protocol.MirrorPromote, p), 0, func(protocol.Response, error) {})
 		})
 		s.RunFor(s.Crashes.Between(0, 60*time.Millisecond))
 		s.target.storm.Step()
@@ -185,16 +185,16 @@ func (s *mirrorSeed) checkAtomic() {
 
 func (s *mirrorSeed) promoteUnderFaults() {
 	s.await(func() error { return s.do(protocol.MirrorResume) })
-	s.promoteThroughStorm(api.Promotion{QuietMs: 60_000}) // too early
+	s.promoteThroughStorm(mirrorapi.Promotion{QuietMs: 60_000}) // too early
 	s.stopWorkload()
 	for range 3 {
-		_, err := s.attempt(api.Promotion{QuietMs: time.Hour.Milliseconds()})
+		_, err := s.attempt(mirrorapi.Promotion{QuietMs: time.Hour.Milliseconds()})
 		s.expect(err != nil, "the promotion has not waited for the source to be quiet")
 		s.RunFor(time.Second)
 	}
-	s.promoteThroughStorm(api.Promotion{})
+	s.promoteThroughStorm(mirrorapi.Promotion{})
 	s.heal(s.target)
-	s.promote(api.Promotion{})
+	s.promote(mirrorapi.Promotion{})
 	s.checkNothingStopped()
 	s.awaitSame(workloadTopic)
 	s.await(func() error { return s.sameTable(tableTopic) })
@@ -218,8 +218,8 @@ func (s *mirrorSeed) failOver() {
 	})
 	s.RunFor(s.Crashes.Between(0, 8*time.Second))
 	s.cutLink()
-	s.promoteThroughStorm(api.Promotion{Force: true})
-	s.promote(api.Promotion{Force: true})
+	s.promoteThroughStorm(mirrorapi.Promotion{Force: true})
+	s.promote(mirrorapi.Promotion{Force: true})
 	s.stopWorkload()
 	s.heal(s.target)
 	s.RunFor(2 * time.Second)
@@ -277,7 +277,7 @@ func (s *mirrorSeed) failBackUnderFaults() {
 		s.must(err)
 	}
 	s.commit(s.dst, "left behind", plainTopic, plainEnd, 0)
-	var plan api.Plan
+	var plan mirrorapi.Plan
 	s.await(func() (err error) {
 		plan, err = s.failBack(".*", true /* dryRun */)
 		return err
@@ -287,16 +287,16 @@ func (s *mirrorSeed) failBackUnderFaults() {
 	spec.Failback = true
 	for range 3 {
 		s.dst.client.AfterFunc(s.Crashes.Between(0, 50*time.Millisecond), func() {
-			s.dst.send("fail back", s.dst.broker(-1), api.Request(protocol.MirrorCreate, spec), 0, func(protocol.Response, error) {})
+			s.dst.send("fail back", s.dst.broker(-1), mirrorapi.Request(protocol.MirrorCreate, spec), 0, func(protocol.Response, error) {})
 		})
 		s.RunFor(s.Crashes.Between(0, 100*time.Millisecond))
 		s.target.storm.Step()
 	}
 	s.heal(s.target)
 	s.await(func() error { return s.create(spec) })
-	s.promoteThroughStorm(api.Promotion{})
+	s.promoteThroughStorm(mirrorapi.Promotion{})
 	s.heal(s.target)
-	s.promote(api.Promotion{})
+	s.promote(mirrorapi.Promotion{})
 	s.checkNothingStopped()
 	s.await(func() error { _, err := s.sameCommittedTable(tableTopic); return err })
 
@@ -312,7 +312,7 @@ func (s *mirrorSeed) failBackUnderFaults() {
 			kept = append(kept, s.setAside(m, n.topic, n.index)...)
 		}
 		slices.Sort(kept)
-		cut := plan.Cuts[slices.IndexFunc(plan.Cuts, func(c api.PlannedCut) bool { return c.Topic == n.topic && c.Partition == n.index })]
+		cut := plan.Cuts[slices.IndexFunc(plan.Cuts, func(c mirrorapi.PlannedCut) bool { return c.Topic == n.topic && c.Partition == n.index })]
 		for i, line := range before[n] {
 			_, isKept := slices.BinarySearch(kept, line)
 			s.expect(isKept || cut.Start+int64(i) < min(start, cut.Common), "%s-%d has lost %s", n.topic, n.index, line)

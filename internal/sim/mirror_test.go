@@ -11,8 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -54,7 +54,7 @@ func TestMirrorFollowsItsSource(t *testing.T) {
 		r.awaitSame("t")
 	}
 	r.expect(slices.ContainsFunc(r.logged, func(line string) bool { return strings.HasPrefix(line, "The source deleted records") }), "no warning")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expect(r.setting("t", "retention.ms") == "360000000", "retention.ms is %s after the promotion", r.setting("t", "retention.ms"))
 }
 
@@ -85,7 +85,7 @@ func TestMirrorTopicIsReadOnly(t *testing.T) {
 	r.expect(errors.Is(err, kerr.PolicyViolation), "a write after a restart got %v", err)
 	r.refused(r.do(protocol.MirrorDelete), "still belongs to mirror m")
 
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.produce(r.dst, "t", "x=1")
 	r.must(r.do(protocol.MirrorDelete))
 	r.expect(len(r.entries()) == 0, "the deleted mirror has left state")
@@ -95,7 +95,7 @@ func TestMirrorRefusesBadInput(t *testing.T) {
 	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 2})
 	r.must(errors.Join(r.src.createTopic("t", 1, 1), r.src.createTopic("both", 1, 1), r.dst.createTopic("both", 1, 1)))
 	r.RunFor(time.Second)
-	with := func(change func(*api.Spec)) api.Spec {
+	with := func(change func(*mirrorapi.Spec)) mirrorapi.Spec {
 		spec := r.spec("t")
 		change(&spec)
 		return spec
@@ -103,10 +103,10 @@ func TestMirrorRefusesBadInput(t *testing.T) {
 	r.refused(r.create(r.spec(".*")), "topic both exists here")
 	r.refused(r.create(r.spec("nothing")), "no topic of the source matches")
 	r.refused(r.create(r.spec("t)|(b")), "--topics")
-	r.refused(r.create(with(func(s *api.Spec) { s.Mirror = "a b" })), "is invalid")
-	r.refused(r.create(with(func(s *api.Spec) { s.Source = []string{"source-b1:1"} })), "cannot use the source")
-	r.refused(r.create(with(func(s *api.Spec) { s.Source = []string{r.dst.broker(2).addr} })), "cannot mirror itself")
-	r.must(r.create(with(func(s *api.Spec) { s.DryRun = true })))
+	r.refused(r.create(with(func(s *mirrorapi.Spec) { s.Mirror = "a b" })), "is invalid")
+	r.refused(r.create(with(func(s *mirrorapi.Spec) { s.Source = []string{"source-b1:1"} })), "cannot use the source")
+	r.refused(r.create(with(func(s *mirrorapi.Spec) { s.Source = []string{r.dst.broker(2).addr} })), "cannot mirror itself")
+	r.must(r.create(with(func(s *mirrorapi.Spec) { s.DryRun = true })))
 
 	r.must(r.dst.Shutdown(r.dst.broker(2)))
 	r.await(func() error {
@@ -133,7 +133,7 @@ func TestMirrorKeepsOtherBrokersOut(t *testing.T) {
 		return kerr.FromCode(resp.(*protocol.BrokerRegistrationResponse).ErrorCode)
 	}
 	r.refused(register(), "UNSUPPORTED_VERSION")
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.must(r.do(protocol.MirrorDelete))
 	r.must(register())
 }
@@ -162,7 +162,7 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 	expectOffset("plain", 3)
 
 	r.commit(r.src, "g", "t", 3, 40)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.commit(r.src, "g", "t", 0, 40)
 	expectOffset("g", 3)
 	expectOffset("plain", 3)
@@ -172,7 +172,7 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 func TestPromotionFromASourceThatHasNeverHadAGroup(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.commit(r.dst, "local", "t", 2, -1)
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expectOffset("local", "t", 2)
 }
 
@@ -187,19 +187,19 @@ func TestPromotionAwaitsAGroupInUseThatLacksAnOffset(t *testing.T) {
 	_, err := r.dst.request(r.dst.broker(1), join, 3)
 	r.must(err)
 	r.commit(r.src, "g", "t", 2, 0)
-	_, err = r.attempt(api.Promotion{})
+	_, err = r.attempt(mirrorapi.Promotion{})
 	r.refused(err, "stop its consumers there")
-	r.promote(api.Promotion{}) // the member's session expires
+	r.promote(mirrorapi.Promotion{}) // the member's session expires
 	r.expect(r.committed("g", "t").CommittedOffset == 2, "the group has no offset")
 }
 
 func TestFailoverRemembersThatTheSourceHasDeletedATopic(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.deleteTopic(r.src, "t")
-	r.awaitState("t", api.Stopped, "no longer lists")
+	r.awaitState("t", mirrorapi.Stopped, "no longer lists")
 	r.cutLink()
 	r.restart(r.dst, r.dst.broker(1))
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.applyRetention()
 	r.expect(r.setting("t", "retention.ms") == "-1", "the only copy has retention.ms=%s", r.setting("t", "retention.ms"))
 }
@@ -207,7 +207,7 @@ func TestFailoverRemembersThatTheSourceHasDeletedATopic(t *testing.T) {
 func TestFailoverStartsWatchingTheSourceOfAPausedMirror(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.must(r.do(protocol.MirrorPause))
-	r.promote(api.Promotion{Force: true})
+	r.promote(mirrorapi.Promotion{Force: true})
 	r.produce(r.src, "t", "late=1")
 	r.await(func() error { return r.hasCondition(condition.MirrorSourceWritten) })
 }
@@ -225,7 +225,7 @@ func TestPromotionAwaitsAGroupThatChangesItsCoordinator(t *testing.T) {
 		epoch := knownImage(r.src).Topics.Partition("__consumer_offsets", partition).LeaderEpoch
 		m.machine.Do("unload", func() { groups.OnResignation(partition, -1) })
 		r.After(away, "load", func() { m.machine.Do("load", func() { groups.OnElection(partition, epoch) }) })
-		r.promote(api.Promotion{})
+		r.promote(mirrorapi.Promotion{})
 		got := r.committed("g", "t").CommittedOffset
 		r.expect(got == 3, "the group is at offset %d", got)
 	}
@@ -247,15 +247,15 @@ func TestPromotionWaitsForTheSource(t *testing.T) {
 	r.must(err)
 	r.awaitSame("t")
 	r.commit(r.dst, "other", "t", 0, 0) // creates __consumer_offsets
-	_, err = r.attempt(api.Promotion{QuietMs: 5000})
+	_, err = r.attempt(mirrorapi.Promotion{QuietMs: 5000})
 	r.refused(err, "producer 77")
 	r.refused(err, `group \"g\" has members at the source`)
 
-	r.promote(api.Promotion{Topics: []string{"t2"}})
+	r.promote(mirrorapi.Promotion{Topics: []string{"t2"}})
 	r.produce(r.dst, "t2", "x=1")
 	_, err = r.tryProduce(r.dst, "t", r.batchOf("x=1"))
 	r.refused(err, "POLICY_VIOLATION")
-	r.promote(api.Promotion{QuietMs: 5000})
+	r.promote(mirrorapi.Promotion{QuietMs: 5000})
 
 	// A local producer with the same id and sequence is no duplicate.
 	b = r.batchOf("local=1")
@@ -287,13 +287,13 @@ func TestFailoverAbortsOpenTransactions(t *testing.T) {
 	r.RunFor(time.Second)
 	r.must(err)
 	r.awaitSame("t")
-	_, err = r.attempt(api.Promotion{})
+	_, err = r.attempt(mirrorapi.Promotion{})
 	r.refused(err, "open transaction of producer 5")
 
 	r.src.Kill(r.src.broker(1))
 	r.await(func() error { return r.hasCondition(condition.MirrorFailing) })
-	report := r.promote(api.Promotion{Force: true}).Partitions[0]
-	r.expect(slices.Equal(report.Open, []api.Transaction{{ProducerID: 5, FirstOffset: 3}}) && report.LagMs > 29_000, "the report is %+v", report)
+	report := r.promote(mirrorapi.Promotion{Force: true}).Partitions[0]
+	r.expect(slices.Equal(report.Open, []mirrorapi.Transaction{{ProducerID: 5, FirstOffset: 3}}) && report.LagMs > 29_000, "the report is %+v", report)
 	_, p, _ = leaderReplica(r.dst, "t", 0)
 	r.expect(p.Log().LastStableOffset() == 5 && len(p.Log().AbortedTxns(0, 5)) == 1, "the transaction is not aborted")
 	r.RunFor(10 * time.Second)
@@ -340,17 +340,17 @@ func TestMirrorStopsForAnotherSource(t *testing.T) {
 			before, _, _, _ := committedRecords(r.dst, "t", 0)
 			c.change(r)
 			r.HealAll()
-			r.awaitState("t", api.Stopped, c.cause)
+			r.awaitState("t", mirrorapi.Stopped, c.cause)
 			r.await(func() error { return r.hasCondition(condition.MirrorStopped) })
 			after, _, _, _ := committedRecords(r.dst, "t", 0)
 			r.expect(slices.Equal(before, after), "the mirror has changed from %q to %q", before, after)
-			_, err := r.attempt(api.Promotion{})
+			_, err := r.attempt(mirrorapi.Promotion{})
 			r.expect(err != nil, "a stopped topic was promoted")
 			isStored := strings.Contains(r.entries()["ottla.mirror.topic.t"], "stopped")
 			r.expect(isStored == c.isDurable, "stored: %t", isStored)
 
 			if name == "deleted" || name == "replaced" {
-				notes := r.promote(api.Promotion{Force: true, Topics: []string{"t"}}).Notes
+				notes := r.promote(mirrorapi.Promotion{Force: true, Topics: []string{"t"}}).Notes
 				r.applyRetention()
 				r.expect(r.setting("t", "retention.ms") == "-1" && len(notes) == 1, "the only copy has retention.ms=%s, and the notes are %q", r.setting("t", "retention.ms"), notes)
 				r.produce(r.dst, "t", "x=1")
@@ -423,7 +423,7 @@ func TestMirrorThrottleAndLargeCopy(t *testing.T) {
 	follower := r.dst.broker(3 - p.Leader)
 	r.Cut(follower.name, r.dst.broker(p.Leader).name)
 	r.await(func() error {
-		_, err := askMirror[api.Plan](r, protocol.MirrorAlter, api.Spec{Mirror: mirrorName, Throttle: new(int64(0))})
+		_, err := askMirror[mirrorapi.Plan](r, protocol.MirrorAlter, mirrorapi.Spec{Mirror: mirrorName, Throttle: new(int64(0))})
 		return err
 	})
 	r.RunFor(10 * time.Second)
@@ -444,12 +444,12 @@ func TestMirrorStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
 	r.must(r.deleteRecords(r.src, "t", 3))
 	r.awaitSame("t")
 	r.restart(r.src, r.src.broker(1))
-	r.awaitState("t", api.Copying, "")
+	r.awaitState("t", mirrorapi.Copying, "")
 	r.must(r.do(protocol.MirrorPause))
 	r.expect(r.partition("t", 0).Lag == -1, "a paused partition claims to have no lag")
 	r.loseLogAndWrite(5)
 	r.must(r.do(protocol.MirrorResume))
-	r.awaitState("t", api.Stopped, "has lost its log")
+	r.awaitState("t", mirrorapi.Stopped, "has lost its log")
 	r.await(func() error { return r.hasCondition(condition.MirrorStopped) })
 	r.deleteTopic(r.dst, "t")
 	r.awaitSame("t")
@@ -458,7 +458,7 @@ func TestMirrorStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
 func TestMirrorForgetsTheDebtOfAnEarlierThrottle(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	setThrottle := func(bytes int64) {
-		_, err := askMirror[api.Plan](r, protocol.MirrorAlter, api.Spec{Mirror: mirrorName, Throttle: &bytes})
+		_, err := askMirror[mirrorapi.Plan](r, protocol.MirrorAlter, mirrorapi.Spec{Mirror: mirrorName, Throttle: &bytes})
 		r.must(err)
 	}
 	setThrottle(1)
@@ -481,7 +481,7 @@ func TestMirrorLeavesTheDiskReserve(t *testing.T) {
 	disks.leaveFree(testReserve*7/8, r.dst.broker(1))
 	r.RunFor(15 * time.Second)
 	r.produce(r.src, "t", "b=1")
-	r.awaitState("t", api.Retrying, "cannot append")
+	r.awaitState("t", mirrorapi.Retrying, "cannot append")
 	disks.leaveFree(4*testReserve, r.dst.broker(1))
 	r.awaitSame("t")
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -163,7 +163,7 @@ func TestMirrorBetweenTieredTopics(t *testing.T) {
 
 	// The source's retention is below the local one that an operator has set here.
 	r.must(errors.Join(r.setTopicConfig(r.dst, "t", "local.retention.ms", "-1"), r.setTopicConfig(r.dst, "t", "remote.copy.lag.ms", "90000000")))
-	r.promote(api.Promotion{})
+	r.promote(mirrorapi.Promotion{})
 	r.expect(r.setting("t", "retention.ms") == "86400000" && r.setting("t", "local.retention.ms") == "-2", "the retention is not the source's")
 	r.produce(r.dst, "t", "k=new")
 	r.expect(len(r.fetchValues(r.dst, 35, 41)) == 6, "the promoted topic lacks records")
@@ -175,7 +175,7 @@ func TestMirrorComparesARemoteLastBatch(t *testing.T) {
 	r.fillSource(3)
 	r.must(r.create(r.spec("t")))
 	r.awaitSame("t")
-	r.must(r.alterMirror(api.Spec{LocalRetentionMs: new(int64(1000))}))
+	r.must(r.alterMirror(mirrorapi.Spec{LocalRetentionMs: new(int64(1000))}))
 	r.awaitRemote(r.dst, 3)
 
 	r.must(r.dst.Shutdown(r.dst.broker(1)))
@@ -187,5 +187,5 @@ func TestMirrorComparesARemoteLastBatch(t *testing.T) {
 	r.fillSource(2)
 	r.dst.Restart(r.dst.broker(1))
 	r.RunUntil(time.Minute, r.dst.allRunning)
-	r.awaitState("t", api.Stopped, "differs from the mirror at offset 2")
+	r.awaitState("t", mirrorapi.Stopped, "differs from the mirror at offset 2")
 }

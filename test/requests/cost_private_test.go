@@ -11,11 +11,11 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -32,7 +32,7 @@ func plainCase(addr string, req protocol.Request) privateCase {
 }
 
 func mirrorCase[T any](addr string, op protocol.MirrorOp, body T) privateCase {
-	return privateCase{addr, reflect.ValueOf(&body), func() protocol.Request { return api.Request(op, body) }}
+	return privateCase{addr, reflect.ValueOf(&body), func() protocol.Request { return mirrorapi.Request(op, body) }}
 }
 
 func inspectCase[T any](n loadedNode, query string, arg T) privateCase {
@@ -49,14 +49,14 @@ func (n loadedNode) privateCases() []privateCase {
 	other.FormatWith("-t", "AAAAAAAAAAAAAAAAAAAAAg")
 	source, topics := run(n.t, other), []string{"mirrored"}
 	source.create(topics[0], 20)
-	spec := api.Spec{Mirror: "m", Source: []string{source.Bootstrap}, Topics: &topics[0]}
+	spec := mirrorapi.Spec{Mirror: "m", Source: []string{source.Bootstrap}, Topics: &topics[0]}
 	p := n.dial()
-	p.send(0, api.Request(protocol.MirrorCreate, spec))
+	p.send(0, mirrorapi.Request(protocol.MirrorCreate, spec))
 	if plan := p.frame(); !bytes.Contains(plan, []byte(`"name":"mirrored"`)) {
 		n.t.Fatalf("the mirror was not created: %q", plan)
 	}
 	n.eventually("the mirror has its topic", func() bool {
-		p.send(0, api.Request(protocol.MirrorDescribe, api.Name{}))
+		p.send(0, mirrorapi.Request(protocol.MirrorDescribe, mirrorapi.Name{}))
 		return bytes.Contains(p.frame(), []byte(`"topic":"mirrored"`))
 	})
 	epoch, err := strconv.ParseInt(regexp.MustCompile(`brokerEpoch=(\d+)`).FindStringSubmatch(n.Log())[1], 10, 64)
@@ -70,15 +70,15 @@ func (n loadedNode) privateCases() []privateCase {
 		plainCase(n.Controller, &protocol.ReportRequest{BrokerID: 1, BrokerEpoch: epoch, Logs: []protocol.ReportedLog{{PartitionID: id}}}),
 		plainCase(n.Controller, &protocol.ReportRequest{BrokerID: 1, BrokerEpoch: epoch, Health: protocol.BrokerHealth{HandOvers: []protocol.PartitionID{id}}}),
 		plainCase(n.Controller, &protocol.UsageRequest{BrokerID: 1, BrokerEpoch: epoch, Dirs: []protocol.DirUsage{{Logs: []protocol.LogUsage{{PartitionID: id}}}}}),
-		mirrorCase(n.Controller, protocol.MirrorWrite, ledger.Change{
-			Mirror: "other", ValidateOnly: true, Groups: []ledger.GroupChange{{ID: large}}, ACLs: new(ledger.ACLChange),
-			Topics: []ledger.TopicChange{{Name: "new", After: &ledger.Topic{Mirror: "other"}, Partitions: 1, ReplicationFactor: 1}},
+		mirrorCase(n.Controller, protocol.MirrorWrite, mirrorledger.Change{
+			Mirror: "other", ValidateOnly: true, Groups: []mirrorledger.GroupChange{{ID: large}}, ACLs: new(mirrorledger.ACLChange),
+			Topics: []mirrorledger.TopicChange{{Name: "new", After: &mirrorledger.Topic{Mirror: "other"}, Partitions: 1, ReplicationFactor: 1}},
 		}),
-		mirrorCase(n.Bootstrap, protocol.MirrorStatus, api.Query{Mirror: "m", Topics: topics}),
-		mirrorCase(n.Bootstrap, protocol.MirrorCopyGroups, api.Query{Mirror: "m", Topics: topics}),
-		mirrorCase(n.Bootstrap, protocol.MirrorPlan, api.Cutover{Mirror: "m", Topics: topics, Force: true}),
-		mirrorCase(n.Bootstrap, protocol.MirrorPromote, api.Promotion{Mirror: "m", Topics: topics, Force: true}),
-		mirrorCase(n.Bootstrap, protocol.MirrorApplyRetention, api.Retention{Mirror: "m", Topics: topics, DryRun: true}),
+		mirrorCase(n.Bootstrap, protocol.MirrorStatus, mirrorapi.Query{Mirror: "m", Topics: topics}),
+		mirrorCase(n.Bootstrap, protocol.MirrorCopyGroups, mirrorapi.Query{Mirror: "m", Topics: topics}),
+		mirrorCase(n.Bootstrap, protocol.MirrorPlan, mirrorapi.Cutover{Mirror: "m", Topics: topics, Force: true}),
+		mirrorCase(n.Bootstrap, protocol.MirrorPromote, mirrorapi.Promotion{Mirror: "m", Topics: topics, Force: true}),
+		mirrorCase(n.Bootstrap, protocol.MirrorApplyRetention, mirrorapi.Retention{Mirror: "m", Topics: topics, DryRun: true}),
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
@@ -63,7 +63,7 @@ func (r *run) checkRecords(c *archive.Checkpoint) error {
 }
 
 // checkSpace refuses a restore that would fill a disk, since the broker would then refuse all producers.
-func (r *run) checkSpace(planned []api.PlannedTopic) error {
+func (r *run) checkSpace(planned []mirrorapi.PlannedTopic) error {
 	if r.plan.IsResumed || r.AcceptSpace {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (r *run) checkSpace(planned []api.PlannedTopic) error {
 
 // warnOfMinISR names the topics that cannot commit their records on the brokers that run. It does not
 // refuse them, because their setting can be lowered only once they exist.
-func (r *run) warnOfMinISR(planned []api.PlannedTopic) {
+func (r *run) warnOfMinISR(planned []mirrorapi.PlannedTopic) {
 	const key = "min.insync.replicas"
 	running := int64(len(r.destination.brokers))
 	if running == 0 {
@@ -104,7 +104,7 @@ func (r *run) warnOfMinISR(planned []api.PlannedTopic) {
 }
 
 // bytesPerBroker returns an even share of all replicas, or the largest partition, which any broker may get.
-func (p *Plan) bytesPerBroker(planned []api.PlannedTopic, brokers int) int64 {
+func (p *Plan) bytesPerBroker(planned []mirrorapi.PlannedTopic, brokers int) int64 {
 	var total, largest int64
 	for _, at := range planned {
 		t := p.byName[at.Name]

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // copy waits until the mirror has every record, and promotes it.
@@ -56,11 +56,11 @@ type status struct {
 }
 
 func (r *run) status() (s status, _ error) {
-	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{Mirror: r.mirror})
+	mirrors, err := askMirror[[]mirrorapi.Mirror](r.destination, protocol.MirrorDescribe, mirrorapi.Name{Mirror: r.mirror})
 	if err != nil || len(mirrors) == 0 {
 		return s, errors.Join(err, errors.New("the cluster does not describe the mirror"))
 	}
-	described := map[string]api.Topic{}
+	described := map[string]mirrorapi.Topic{}
 	for _, t := range mirrors[0].Topics {
 		described[t.Name] = t
 	}
@@ -94,7 +94,7 @@ func (r *run) status() (s status, _ error) {
 }
 
 // checkPromoted fails if a writable topic's copied records end before the checkpoint's.
-func (t *Topic) checkPromoted(at api.Topic) error {
+func (t *Topic) checkPromoted(at mirrorapi.Topic) error {
 	for i, p := range at.Partitions[:min(len(at.Partitions), len(t.partitions))] {
 		copied := p.End
 		if p.Origin != nil && p.Origin.End >= 0 { // producers may have written since
@@ -110,23 +110,23 @@ func (t *Topic) checkPromoted(at api.Topic) error {
 // promote makes one attempt. A transaction can only be open if its marker was in a lost object; a failover
 // then aborts it, after the attempt has copied the group offsets.
 func (r *run) promote(s status) (isDone bool, waiting []string, _ error) {
-	promotion := api.Promotion{Mirror: r.mirror}
+	promotion := mirrorapi.Promotion{Mirror: r.mirror}
 	if r.AcceptOffsets {
-		promotion.Accept = []api.Kind{api.KindOffsets}
+		promotion.Accept = []mirrorapi.Kind{mirrorapi.KindOffsets}
 	}
-	p, err := askMirror[api.Progress](r.destination, protocol.MirrorPromote, promotion)
+	p, err := askMirror[mirrorapi.Progress](r.destination, protocol.MirrorPromote, promotion)
 	if p.Unread != "" { // only the comparison shows what a failover has left behind
 		return false, []string{fromMirror(p.Unread)}, nil
 	}
 	for _, f := range p.Findings { // a promotion only warns of what a failover has left behind
-		if s.isPromoted[f.Topic] && (f.Kind == api.KindRecords || f.Kind == api.KindOffsets && !r.AcceptOffsets) {
+		if s.isPromoted[f.Topic] && (f.Kind == mirrorapi.KindRecords || f.Kind == mirrorapi.KindOffsets && !r.AcceptOffsets) {
 			return false, nil, fmt.Errorf("%w: %s", errFailedOver, fromMirror(f.Text))
 		}
 	}
 	r.passOn(p)
 	if err == nil && !p.Done && s.hasOpenTransaction && r.AcceptDamage {
 		r.OnNote("A transaction has lost its marker, and is aborted.")
-		p, err = askMirror[api.Progress](r.destination, protocol.MirrorPromote, api.Promotion{Mirror: r.mirror, Force: true})
+		p, err = askMirror[mirrorapi.Progress](r.destination, protocol.MirrorPromote, mirrorapi.Promotion{Mirror: r.mirror, Force: true})
 	}
 	return err == nil && p.Done, waitingFor(p), err
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -66,11 +66,11 @@ func ask[R protocol.Response](d *destination, req protocol.Request, version int1
 }
 
 func askMirror[Resp, Req any](d *destination, op protocol.MirrorOp, body Req) (Resp, error) {
-	resp, err := d.send(api.Request(op, body), 0, requestTimeout)
+	resp, err := d.send(mirrorapi.Request(op, body), 0, requestTimeout)
 	if errors.Is(err, rpc.ErrDisconnected) {
 		err = fmt.Errorf("%w; it has stopped, or it runs Apache Kafka, which cannot take records with given offsets: restore into Ottla", err)
 	}
-	return api.Result[Resp](resp, err)
+	return mirrorapi.Result[Resp](resp, err)
 }
 
 // connect reads the cluster's metadata from the first bootstrap server that responds.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -79,7 +79,7 @@ func TestBytesPerBroker(t *testing.T) {
 		brokers  int
 		want     int64
 	}{{1, 1, 120}, {3, 2, 120}, {3, 6, 60}, {1, 6, 50}} {
-		if got := p.bytesPerBroker([]api.PlannedTopic{{Name: "t", ReplicationFactor: c.replicas}}, c.brokers); got != c.want {
+		if got := p.bytesPerBroker([]mirrorapi.PlannedTopic{{Name: "t", ReplicationFactor: c.replicas}}, c.brokers); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

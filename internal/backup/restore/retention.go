@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/task"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 var retentionKeys = []string{"retention.bytes", "retention.ms"}
@@ -66,7 +66,7 @@ func ApplyRetention(t *task.Task, o Options) (changed []*Topic, _ error) {
 
 // checkFinished fails if one of the topics is still being restored. It returns nil if it cannot tell.
 func (r *run) checkFinished(topics []*Topic) error {
-	mirrors, _ := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{})
+	mirrors, _ := askMirror[[]mirrorapi.Mirror](r.destination, protocol.MirrorDescribe, mirrorapi.Name{})
 	owners := mirrorsByTopic(mirrors)
 	for _, t := range topics {
 		if isRestore(owners[t.Name]) {

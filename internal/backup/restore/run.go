@@ -18,9 +18,9 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -188,7 +188,7 @@ func (r *run) prepare() error {
 	if err := r.open(); err != nil {
 		return err
 	}
-	mirrors, err := askMirror[[]api.Mirror](r.destination, protocol.MirrorDescribe, api.Name{})
+	mirrors, err := askMirror[[]mirrorapi.Mirror](r.destination, protocol.MirrorDescribe, mirrorapi.Name{})
 	if err != nil {
 		return err
 	}
@@ -220,8 +220,8 @@ func (r *run) prepare() error {
 }
 
 // checkEarlierDamage keeps a run from passing for complete after an earlier one has skipped lost records.
-func (r *run) checkEarlierDamage(mirrors []api.Mirror) error {
-	i := slices.IndexFunc(mirrors, func(m api.Mirror) bool { return m.Name == r.mirror })
+func (r *run) checkEarlierDamage(mirrors []mirrorapi.Mirror) error {
+	i := slices.IndexFunc(mirrors, func(m mirrorapi.Mirror) bool { return m.Name == r.mirror })
 	if i < 0 || !mirrors[i].AcceptsDamage && mirrors[i].GroupPattern != legacyDamageMark {
 		return nil
 	}
@@ -234,7 +234,7 @@ func (r *run) checkEarlierDamage(mirrors []api.Mirror) error {
 }
 
 // unfinished returns the checkpoint of an earlier run with the same options, or nil.
-func (r *run) unfinished(mirrors []api.Mirror) (*archive.Checkpoint, error) {
+func (r *run) unfinished(mirrors []mirrorapi.Mirror) (*archive.Checkpoint, error) {
 	for _, m := range mirrors {
 		text, isOurs := strings.CutPrefix(m.Name, r.mirrorPrefix())
 		number, err := strconv.ParseInt(text, 10, 64)
@@ -254,7 +254,7 @@ func (r *run) unfinished(mirrors []api.Mirror) (*archive.Checkpoint, error) {
 }
 
 // mirrorsByTopic returns the name of each mirrored topic's mirror.
-func mirrorsByTopic(mirrors []api.Mirror) map[string]string {
+func mirrorsByTopic(mirrors []mirrorapi.Mirror) map[string]string {
 	owners := map[string]string{}
 	for _, m := range mirrors {
 		for _, t := range m.Topics {
@@ -266,7 +266,7 @@ func mirrorsByTopic(mirrors []api.Mirror) map[string]string {
 
 func isRestore(mirror string) bool { return strings.HasPrefix(mirror, "restore-") }
 
-func (r *run) checkNames(mirrors []api.Mirror) error {
+func (r *run) checkNames(mirrors []mirrorapi.Mirror) error {
 	owners := mirrorsByTopic(mirrors)
 	for _, t := range r.plan.Topics {
 		switch owner := owners[t.Name]; {
@@ -336,7 +336,7 @@ func (r *run) define(dryRun bool) error {
 	if r.TLS != nil {
 		client["security.protocol"], client["ssl.truststore.type"], client["ssl.truststore.certificates"] = "SASL_SSL", "PEM", r.TLS.AuthorityPEM
 	}
-	op, spec := protocol.MirrorAlter, api.Spec{
+	op, spec := protocol.MirrorAlter, mirrorapi.Spec{
 		Mirror: r.mirror, Source: []string{r.server.address.String()}, Client: &client, AcceptsDamage: r.AcceptDamage,
 		Throttle: &r.Throttle, Connections: new(connections), DryRun: dryRun, SkipsFenced: true,
 	}
@@ -347,7 +347,7 @@ func (r *run) define(dryRun bool) error {
 	if !r.plan.IsResumed {
 		op, spec.Topics = protocol.MirrorCreate, new(".*")
 	}
-	planned, err := askMirror[api.Plan](r.destination, op, spec)
+	planned, err := askMirror[mirrorapi.Plan](r.destination, op, spec)
 	if dryRun && err == nil {
 		r.plan.warnOfFewerReplicas(planned.Topics, len(r.destination.brokers))
 		r.warnOfMinISR(planned.Topics)
@@ -366,7 +366,7 @@ func (r *run) define(dryRun bool) error {
 
 func (r *run) deleteMirror() error {
 	return r.persist(func() error {
-		_, err := askMirror[api.Empty](r.destination, protocol.MirrorDelete, api.Name{Mirror: r.mirror})
+		_, err := askMirror[mirrorapi.Empty](r.destination, protocol.MirrorDelete, mirrorapi.Name{Mirror: r.mirror})
 		if errors.Is(err, kerr.ResourceNotFound) { // the response to an earlier attempt was lost
 			return nil
 		}

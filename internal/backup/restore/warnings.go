@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // fromMirror introduces a text of the brokers, which speak of a source and a destination.
@@ -15,13 +15,13 @@ func fromMirror(text string) string {
 }
 
 // explain words a finding of the promotion for a restore.
-func explain(f api.Finding) string {
+func explain(f mirrorapi.Finding) string {
 	switch {
 	case f.Setting != "" && f.Group != "":
 		return fmt.Sprintf("group %q had %s, which the cluster has not taken; set it with ottla configs if it matters", f.Group, f.Setting)
 	case f.Setting != "":
 		return fmt.Sprintf("topic %s had %s, which the cluster has not taken; set it with ottla configs if it matters", f.Topic, f.Setting)
-	case f.Kind == api.KindOffsets && f.Group != "" && f.Topic != "":
+	case f.Kind == mirrorapi.KindOffsets && f.Group != "" && f.Topic != "":
 		return fmt.Sprintf("group %q does not have the checkpoint's offsets of topic %s; if its consumers have started too early, "+
 			"stop them, and set the offsets with ottla backup restore --offsets-only", f.Group, f.Topic)
 	}
@@ -29,9 +29,9 @@ func explain(f api.Finding) string {
 }
 
 // waitingFor returns what keeps a promotion from finishing.
-func waitingFor(p api.Progress) (causes []string) {
+func waitingFor(p mirrorapi.Progress) (causes []string) {
 	for _, f := range p.Blocking {
-		if f.Kind == api.KindOffsets {
+		if f.Kind == mirrorapi.KindOffsets {
 			causes = append(causes, explain(f)+", or go on without the group offsets with --accept offsets")
 		} else {
 			causes = append(causes, explain(f))
@@ -58,7 +58,7 @@ func (p *Plan) knownSettings(scope config.Scope, owner string, settings map[stri
 }
 
 // warnOfFewerReplicas takes the topics that the mirror would create, and the number of brokers that run.
-func (p *Plan) warnOfFewerReplicas(planned []api.PlannedTopic, running int) {
+func (p *Plan) warnOfFewerReplicas(planned []mirrorapi.PlannedTopic, running int) {
 	var degraded []string
 	for _, at := range planned {
 		if t := p.byName[at.Name]; t != nil && int(at.ReplicationFactor) < t.ReplicationFactor {
@@ -78,12 +78,12 @@ func (p *Plan) warnOfFewerReplicas(planned []api.PlannedTopic, running int) {
 
 // passOn reports each of a promotion's warnings once. It leaves out those about users, quotas and ACLs, which the
 // restore's port does not serve, about the retention, which it withholds, and about replicas, which the plan has.
-func (r *run) passOn(p api.Progress) {
+func (r *run) passOn(p mirrorapi.Progress) {
 	warnings := slices.Clone(p.Notes)
 	for _, f := range p.Findings {
 		switch {
-		case f.Kind == api.KindUnchecked && !f.IsAboutSettings:
-		case slices.Contains([]api.Kind{api.KindUsers, api.KindQuotas, api.KindACLs, api.KindRetention, api.KindTopics}, f.Kind):
+		case f.Kind == mirrorapi.KindUnchecked && !f.IsAboutSettings:
+		case slices.Contains([]mirrorapi.Kind{mirrorapi.KindUsers, mirrorapi.KindQuotas, mirrorapi.KindACLs, mirrorapi.KindRetention, mirrorapi.KindTopics}, f.Kind):
 		default:
 			warnings = append(warnings, explain(f)+".")
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/java"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/record"
@@ -73,7 +73,7 @@ func metadataJSON(value []byte) (string, error) {
 		return "", err
 	}
 	if r, ok := rec.(*metadata.ConfigRecord); ok && r.Value != nil {
-		r.Value = new(ledger.Redact(r.ResourceName, r.Name, *r.Value))
+		r.Value = new(mirrorledger.Redact(r.ResourceName, r.Name, *r.Value))
 	}
 	data, err := messageJSON(rec, version)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/metadata/registration"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 )
 
 // imageTree is an image as folders and files, as Kafka's shell shows it.
@@ -128,7 +128,7 @@ func configsTree(dir *entry, img *image.Image) {
 		}
 		e := dir.add(name, folder())
 		for key, value := range settings {
-			e.add(key, file(ledger.Redact(resource.Name, key, value)))
+			e.add(key, file(mirrorledger.Redact(resource.Name, key, value)))
 		}
 	}
 }

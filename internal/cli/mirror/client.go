@@ -12,8 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security"
 )
@@ -93,12 +93,12 @@ func ask[Resp, Req any](ctx context.Context, c *client, op protocol.MirrorOp, bo
 		}
 	}
 	addr := c.conn.Addr()
-	resp, err := c.send(ctx, api.Request(op, body), requestTimeout)
+	resp, err := c.send(ctx, mirrorapi.Request(op, body), requestTimeout)
 	if err != nil {
 		c.disconnect()
 	}
 	if errors.Is(err, rpc.ErrDisconnected) {
 		return result, fmt.Errorf("%s closed the connection: it has stopped, or it runs Apache Kafka or an Ottla without mirroring", addr)
 	}
-	return api.Result[Resp](resp, err)
+	return mirrorapi.Result[Resp](resp, err)
 }

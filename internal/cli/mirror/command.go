@@ -10,8 +10,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // New returns the command mirror.
@@ -74,7 +74,7 @@ func newSubcommand(s *command.Streams, use, short string, fn func(context.Contex
 
 func newSimple(s *command.Streams, name, short string, op protocol.MirrorOp, past string) *cobra.Command {
 	return newSubcommand(s, name+" --mirror NAME", short, func(ctx context.Context, r *run) error {
-		_, err := ask[api.Empty](ctx, r.client, op, api.Name{Mirror: r.mirror})
+		_, err := ask[mirrorapi.Empty](ctx, r.client, op, mirrorapi.Name{Mirror: r.mirror})
 		if err == nil {
 			fmt.Fprintf(r.Out, "%s mirror %s.\n", past, r.mirror)
 		}
@@ -112,11 +112,11 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	if err != nil {
 		return err
 	}
-	if reflect.DeepEqual(spec, api.Spec{Mirror: r.mirror}) {
+	if reflect.DeepEqual(spec, mirrorapi.Spec{Mirror: r.mirror}) {
 		return command.Usage("no option to change is given")
 	}
 	warnOfLists(spec, r.Err)
-	plan, err := ask[api.Plan](ctx, r.client, op, spec)
+	plan, err := ask[mirrorapi.Plan](ctx, r.client, op, spec)
 	if err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	return nil
 }
 
-func (r *run) warnOfFewerReplicas(topics []api.PlannedTopic) {
-	var fewer []api.PlannedTopic
+func (r *run) warnOfFewerReplicas(topics []mirrorapi.PlannedTopic) {
+	var fewer []mirrorapi.PlannedTopic
 	for _, t := range topics {
 		if int(t.ReplicationFactor) < t.WantedReplicas {
 			fewer = append(fewer, t)
@@ -160,7 +160,7 @@ func (r *run) warnOfFewerReplicas(topics []api.PlannedTopic) {
 	}
 }
 
-func (r *run) spec() (spec api.Spec, err error) {
+func (r *run) spec() (spec mirrorapi.Spec, err error) {
 	f := r.cmd.Flags()
 	spec.Mirror = r.mirror
 	spec.DryRun, _ = f.GetBool("dry-run")

@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 func newList(s *command.Streams) *cobra.Command {
 	return newSubcommand(s, "list", "List the mirrors, with their states and lag", func(ctx context.Context, r *run) error {
-		mirrors, err := ask[[]api.Mirror](ctx, r.client, protocol.MirrorDescribe, api.Name{})
+		mirrors, err := ask[[]mirrorapi.Mirror](ctx, r.client, protocol.MirrorDescribe, mirrorapi.Name{})
 		if err != nil {
 			return err
 		}
@@ -33,10 +33,10 @@ func newList(s *command.Streams) *cobra.Command {
 }
 
 // totalLag returns the lag of the partitions that are not promoted, or -1 if one is unknown.
-func totalLag(m api.Mirror) (lag int64) {
+func totalLag(m mirrorapi.Mirror) (lag int64) {
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
-			if p.State != api.Promoted && p.Lag < 0 {
+			if p.State != mirrorapi.Promoted && p.Lag < 0 {
 				return -1
 			}
 			lag += max(p.Lag, 0)
@@ -46,7 +46,7 @@ func totalLag(m api.Mirror) (lag int64) {
 }
 
 // longestLagMs returns -1 if no partition has a lag.
-func longestLagMs(m api.Mirror) int64 {
+func longestLagMs(m mirrorapi.Mirror) int64 {
 	longest := int64(-1)
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
@@ -77,15 +77,15 @@ func (r *run) printJSON(value any) error {
 	return e.Encode(value)
 }
 
-func (r *run) describe(ctx context.Context) (api.Mirror, error) {
-	mirrors, err := ask[[]api.Mirror](ctx, r.client, protocol.MirrorDescribe, api.Name{Mirror: r.mirror})
+func (r *run) describe(ctx context.Context) (mirrorapi.Mirror, error) {
+	mirrors, err := ask[[]mirrorapi.Mirror](ctx, r.client, protocol.MirrorDescribe, mirrorapi.Name{Mirror: r.mirror})
 	if err != nil {
-		return api.Mirror{}, err
+		return mirrorapi.Mirror{}, err
 	}
 	return mirrors[0], nil
 }
 
-func (r *run) print(m api.Mirror) error {
+func (r *run) print(m mirrorapi.Mirror) error {
 	throttle := "none"
 	if m.Throttle > 0 {
 		throttle = fmt.Sprintf("%d bytes/s for each broker", m.Throttle)
@@ -119,7 +119,7 @@ func (r *run) print(m api.Mirror) error {
 }
 
 // printACLs lists the ACLs of a plan, or only counts them.
-func (r *run) printACLs(acls *api.PlannedACLs, isListed bool) {
+func (r *run) printACLs(acls *mirrorapi.PlannedACLs, isListed bool) {
 	list := func(label string, first []string, total int) {
 		for _, text := range first {
 			fmt.Fprintf(r.Out, "%s: %s\n", label, command.Printable(text))

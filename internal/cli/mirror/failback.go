@@ -4,12 +4,12 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // reportCuts says what each partition that fails back keeps, and what it sets aside. Without dryRun, it
 // leaves out the partitions that keep everything.
-func (r *run) reportCuts(cuts []api.PlannedCut, dryRun bool) {
+func (r *run) reportCuts(cuts []mirrorapi.PlannedCut, dryRun bool) {
 	var unmirrored int64
 	var setsAside bool
 	for _, c := range cuts {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/ottlatest"
 )
@@ -247,7 +247,7 @@ func TestOnlyBrokersMayUseTheInternalOperations(t *testing.T) {
 	must(t, err)
 	defer operator.close()
 	for _, op := range []protocol.MirrorOp{protocol.MirrorWrite, protocol.MirrorStatus, protocol.MirrorCopyGroups} {
-		if _, err := ask[api.Empty](t.Context(), operator, op, api.Query{}); err == nil || !strings.Contains(err.Error(), "lacks the permission ClusterAction") {
+		if _, err := ask[mirrorapi.Empty](t.Context(), operator, op, mirrorapi.Query{}); err == nil || !strings.Contains(err.Error(), "lacks the permission ClusterAction") {
 			t.Errorf("operation %d got %v", op, err)
 		}
 	}

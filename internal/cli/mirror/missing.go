@@ -12,12 +12,12 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // reportMissing prints the source's partitions that the mirror should have and lacks. That is lag until the promotion.
 // It returns how many will never be copied.
-func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mirror, only []string) (different int, err error) {
+func (r *run) reportMissing(ctx context.Context, source *admin.Client, m mirrorapi.Mirror, only []string) (different int, err error) {
 	included, includeErr := regexp.Compile("^(?:" + m.TopicPattern + ")$")
 	excluded, excludeErr := regexp.Compile("^(?:" + m.ExcludePattern + ")$")
 	if err := cmp.Or(includeErr, excludeErr); err != nil {
@@ -35,7 +35,7 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 	for _, t := range here.(*kmsg.MetadataResponse).Topics {
 		isHere[*cmp.Or(t.Topic, new(""))] = true
 	}
-	ours, areAllPromoted := map[string]api.Topic{}, len(m.Topics) > 0
+	ours, areAllPromoted := map[string]mirrorapi.Topic{}, len(m.Topics) > 0
 	for _, t := range m.Topics {
 		ours[t.Name], areAllPromoted = t, areAllPromoted && t.IsPromoted
 	}

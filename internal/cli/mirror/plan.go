@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // shownFindings bounds the lines for each kind of finding.
@@ -28,7 +28,7 @@ other differences are warnings.`
 
 // plan prints the comparison for a promotion, or with force, for a failover.
 func (r *run) plan(ctx context.Context, force bool) (err error) {
-	req := api.Cutover{Mirror: r.mirror, Force: force}
+	req := mirrorapi.Cutover{Mirror: r.mirror, Force: force}
 	if req.Topics, err = r.topics(); err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (r *run) plan(ctx context.Context, force bool) (err error) {
 	if req.QuietMs = quiet.Milliseconds(); quiet < 0 {
 		return command.Usage("a duration is negative")
 	}
-	comparison, err := ask[api.Comparison](ctx, r.client, protocol.MirrorPlan, req)
+	comparison, err := ask[mirrorapi.Comparison](ctx, r.client, protocol.MirrorPlan, req)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (r *run) plan(ctx context.Context, force bool) (err error) {
 }
 
 // printFindings prints sorted findings. label is for those that block.
-func (r *run) printFindings(findings []api.Finding, label string) {
+func (r *run) printFindings(findings []mirrorapi.Finding, label string) {
 	for len(findings) > 0 {
 		first, n, prefix := findings[0], 0, "Warning"
 		if first.Blocks {
@@ -74,11 +74,11 @@ func (r *run) printFindings(findings []api.Finding, label string) {
 		}
 		for ; n < len(findings) && findings[n].Kind == first.Kind && findings[n].Blocks == first.Blocks; n++ {
 			// Every deletion of records is announced.
-			if n < shownFindings || first.Kind == api.KindRetention {
+			if n < shownFindings || first.Kind == mirrorapi.KindRetention {
 				fmt.Fprintf(r.Out, "%s: %s\n", prefix, command.Printable(findings[n].String()))
 			}
 		}
-		if n > shownFindings && first.Kind != api.KindRetention {
+		if n > shownFindings && first.Kind != mirrorapi.KindRetention {
 			fmt.Fprintf(r.Out, "%s: [%s] %d more, which ottla mirror plan --json lists\n", prefix, first.Kind, n-shownFindings)
 		}
 		findings = findings[n:]

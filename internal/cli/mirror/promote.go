@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 const (
@@ -65,17 +65,17 @@ func quietTimeFlag(cmd *cobra.Command) {
 
 func kindList() string {
 	var names []string
-	for _, kind := range api.BlockingKinds {
+	for _, kind := range mirrorapi.BlockingKinds {
 		names = append(names, string(kind))
 	}
 	return strings.Join(names, ", ")
 }
 
 // accepted returns the value of --accept.
-func (r *run) accepted() (kinds []api.Kind, _ error) {
+func (r *run) accepted() (kinds []mirrorapi.Kind, _ error) {
 	names, _ := r.cmd.Flags().GetStringSlice("accept")
 	for _, name := range names {
-		if kinds = append(kinds, api.Kind(name)); !slices.Contains(api.BlockingKinds, api.Kind(name)) {
+		if kinds = append(kinds, mirrorapi.Kind(name)); !slices.Contains(mirrorapi.BlockingKinds, mirrorapi.Kind(name)) {
 			return nil, command.Usagef("--accept %s is unknown; use %s", name, kindList())
 		}
 	}
@@ -92,7 +92,7 @@ func (r *run) topics() ([]string, error) {
 }
 
 func (r *run) promote(ctx context.Context, force bool) (err error) {
-	req := api.Promotion{Mirror: r.mirror, Force: force, Announce: true}
+	req := mirrorapi.Promotion{Mirror: r.mirror, Force: force, Announce: true}
 	if req.Topics, err = r.topics(); err != nil {
 		return err
 	}
@@ -111,11 +111,11 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 	defer bar.Clear()
 	var mostLag int64
 	var notes []string
-	printed := map[api.Finding]bool{}
+	printed := map[mirrorapi.Finding]bool{}
 	defer func() { r.printNotes(notes) }() // of a failover that has not finished
 	for pause, isFirst := firstPause, true; ; pause, isFirst = min(2*pause, longestPause), false {
-		p, err := ask[api.Progress](ctx, r.client, protocol.MirrorPromote, req)
-		if err != nil && (isFirst || errors.As(err, new(*api.Error))) {
+		p, err := ask[mirrorapi.Progress](ctx, r.client, protocol.MirrorPromote, req)
+		if err != nil && (isFirst || errors.As(err, new(*mirrorapi.Error))) {
 			return err
 		} else if err != nil {
 			p.Waiting = []string{err.Error()}
@@ -126,7 +126,7 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 		}
 		if p.Done || p.IsAnnouncement || len(p.Partitions) > 0 {
 			bar.Clear()
-			r.printFindings(slices.DeleteFunc(slices.Clone(p.Findings), func(f api.Finding) bool { return printed[f] }), "Accepted")
+			r.printFindings(slices.DeleteFunc(slices.Clone(p.Findings), func(f mirrorapi.Finding) bool { return printed[f] }), "Accepted")
 			for _, f := range p.Findings {
 				printed[f] = true
 			}
@@ -163,8 +163,8 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 // warnOfEarlierRelease says so if the broker would promote as 0.5.0 does. Any later one refuses a plan without a mirror
 // for another reason. It is no error, because a failover must work with the brokers that are left.
 func (r *run) warnOfEarlierRelease(ctx context.Context) error {
-	_, err := ask[api.Comparison](ctx, r.client, protocol.MirrorPlan, api.Cutover{})
-	var refusal *api.Error
+	_, err := ask[mirrorapi.Comparison](ctx, r.client, protocol.MirrorPlan, mirrorapi.Cutover{})
+	var refusal *mirrorapi.Error
 	if !errors.As(err, &refusal) {
 		return err
 	}
@@ -175,7 +175,7 @@ func (r *run) warnOfEarlierRelease(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) reportTimeout(p api.Progress, timeout time.Duration) error {
+func (r *run) reportTimeout(p mirrorapi.Progress, timeout time.Duration) error {
 	fmt.Fprintln(r.Err, "Still waiting for:")
 	reasons := p.Waiting
 	if n := len(reasons); n > shownReasons { // the groups come last
@@ -191,7 +191,7 @@ func (r *run) reportTimeout(p api.Progress, timeout time.Duration) error {
 		"or accept a [kind] of them with --accept", timeout)
 }
 
-func (r *run) reportPromoted(p api.Progress) {
+func (r *run) reportPromoted(p mirrorapi.Progress) {
 	if len(p.Partitions) == 0 {
 		fmt.Fprintln(r.Out, "No topic is left to promote.")
 		return

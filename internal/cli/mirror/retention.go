@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 func newApplyRetention(s *command.Streams) *cobra.Command {
@@ -25,12 +25,12 @@ unless you name them, those that had stopped.`
 }
 
 func (r *run) applyRetention(ctx context.Context) (err error) {
-	req := api.Retention{Mirror: r.mirror}
+	req := mirrorapi.Retention{Mirror: r.mirror}
 	req.DryRun, _ = r.cmd.Flags().GetBool("dry-run")
 	if req.Topics, err = r.topics(); err != nil {
 		return err
 	}
-	topics, err := ask[[]api.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, req)
+	topics, err := ask[[]mirrorapi.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, req)
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (r *run) applyRetention(ctx context.Context) (err error) {
 // delete removes the mirror, and prints the retentions that only the mirror knew.
 func (r *run) delete(ctx context.Context) error {
 	// A broker before 0.6.0 refuses this request, and has left no retention unlimited.
-	unlimited, _ := ask[[]api.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, api.Retention{Mirror: r.mirror, DryRun: true})
-	if _, err := ask[api.Empty](ctx, r.client, protocol.MirrorDelete, api.Name{Mirror: r.mirror}); err != nil {
+	unlimited, _ := ask[[]mirrorapi.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, mirrorapi.Retention{Mirror: r.mirror, DryRun: true})
+	if _, err := ask[mirrorapi.Empty](ctx, r.client, protocol.MirrorDelete, mirrorapi.Name{Mirror: r.mirror}); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.Out, "Deleted mirror %s.\n", r.mirror)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // readSourceConfig returns the settings of --source-config that a mirror uses, and warns of the others.
@@ -88,7 +88,7 @@ func checkIsJavaFile(properties map[string]string) error {
 }
 
 // warnOfLists warns of a comma in a pattern, which matches only a comma and separates nothing.
-func warnOfLists(spec api.Spec, warnings io.Writer) {
+func warnOfLists(spec mirrorapi.Spec, warnings io.Writer) {
 	for i, pattern := range []*string{spec.Topics, spec.Exclude, spec.Groups} {
 		if pattern != nil && strings.Contains(*pattern, ",") && !strings.ContainsAny(*pattern, `{[\`) {
 			fmt.Fprintf(warnings, "Warning: --%s takes one regular expression, not a list; separate names with |, as in '%s'.\n",

@@ -19,7 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // keysPerPass bounds the memory for a compacted partition to about 100 MB.
@@ -48,7 +48,7 @@ func (r *run) verify(ctx context.Context) error {
 		return err
 	}
 	for _, name := range only {
-		if !slices.ContainsFunc(m.Topics, func(t api.Topic) bool { return t.Name == name }) {
+		if !slices.ContainsFunc(m.Topics, func(t mirrorapi.Topic) bool { return t.Name == name }) {
 			return fmt.Errorf("mirror %s has no topic %q", m.Name, name)
 		}
 	}
@@ -73,7 +73,7 @@ func (r *run) verify(ctx context.Context) error {
 				theirs: newReader(source, "the source", t.Name, p.Partition),
 				ours:   newReader(r.Client, "the mirror", t.Name, p.Partition),
 
-				isCompacted: isCompacted, isPromoted: p.State == api.Promoted, keyLimit: keysPerPass,
+				isCompacted: isCompacted, isPromoted: p.State == mirrorapi.Promoted, keyLimit: keysPerPass,
 				onProgress: func(done, total int64) { bar.Set(p.Name(), done, total) },
 			}
 			err := topicErr
@@ -105,7 +105,7 @@ func (r *run) verify(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) dialSource(ctx context.Context, m api.Mirror) (*admin.Client, error) {
+func (r *run) dialSource(ctx context.Context, m mirrorapi.Mirror) (*admin.Client, error) {
 	properties, err := admin.ReadProperties(command.Text(r.cmd, "source-config"))
 	if err != nil {
 		return nil, err

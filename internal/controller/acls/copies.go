@@ -6,19 +6,19 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // ChangeCopies returns the records with which a mirror adds and removes its copies of a source's ACLs.
 // It never stores a binding twice, which a Kafka controller does not expect.
-func (m *Manager) ChangeCopies(owner uuid.UUID, change *ledger.ACLChange, version metadata.Version) (records []metadata.Versioned, _ error) {
+func (m *Manager) ChangeCopies(owner uuid.UUID, change *mirrorledger.ACLChange, version metadata.Version) (records []metadata.Versioned, _ error) {
 	if len(change.Add)+len(change.Remove) > operation.MaxRecordsPerRequest {
 		return nil, operation.ErrTooManyRecords
 	}
 	seen := map[acl.Binding]bool{}
 	for _, b := range change.Remove {
-		if id := ledger.CopyID(owner, b); m.entries.Has(id) && !seen[b] {
+		if id := mirrorledger.CopyID(owner, b); m.entries.Has(id) && !seen[b] {
 			seen[b], records = true, append(records, removal(id))
 		}
 	}
@@ -26,7 +26,7 @@ func (m *Manager) ChangeCopies(owner uuid.UUID, change *ledger.ACLChange, versio
 		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			return nil, err
 		}
-		if id := ledger.CopyID(owner, b); !m.bindingCounts.Has(b) && !m.entries.Has(id) && !seen[b] {
+		if id := mirrorledger.CopyID(owner, b); !m.bindingCounts.Has(b) && !m.entries.Has(id) && !seen[b] {
 			seen[b], records = true, append(records, entry(id, b))
 		}
 	}
@@ -36,7 +36,7 @@ func (m *Manager) ChangeCopies(owner uuid.UUID, change *ledger.ACLChange, versio
 // copyOf returns the id of the mirror's copy that has a binding, if there is one.
 func (m *Manager) copyOf(b acl.Binding, owners []uuid.UUID) (uuid.UUID, bool) {
 	for _, owner := range owners {
-		if id := ledger.CopyID(owner, b); m.entries.Has(id) {
+		if id := mirrorledger.CopyID(owner, b); m.entries.Has(id) {
 			return id, true
 		}
 	}

@@ -1,7 +1,7 @@
 package configs
 
 import (
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -12,8 +12,8 @@ func (m *Manager) ACLOwners() (owners []uuid.UUID) {
 		return nil
 	}
 	for key, text := range entries.All() {
-		if _, isMirror := ledger.MirrorOf(key); isMirror {
-			if def, err := ledger.ParseDefinition(text); err == nil && !def.ACLOwner.IsZero() {
+		if _, isMirror := mirrorledger.MirrorOf(key); isMirror {
+			if def, err := mirrorledger.ParseDefinition(text); err == nil && !def.ACLOwner.IsZero() {
 				owners = append(owners, def.ACLOwner)
 			}
 		}

@@ -6,23 +6,23 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Mirrors is the resource whose settings are the state of the mirrors.
-var Mirrors = Resource{Broker, ledger.Resource}
+var Mirrors = Resource{Broker, mirrorledger.Resource}
 
 // MirrorOf returns the mirror that keeps a topic read-only, if there is one.
 func (m *Manager) MirrorOf(topic string, id uuid.UUID) (mirror string, isReadOnly bool) {
-	return ledger.ReadOnly(m.Stored(Mirrors, ledger.TopicKey(topic)), id)
+	return mirrorledger.ReadOnly(m.Stored(Mirrors, mirrorledger.TopicKey(topic)), id)
 }
 
 // AnyMirror returns the name of a mirror, if there is one.
 func (m *Manager) AnyMirror() (name string, exists bool) {
 	if entries, ok := m.byResource.Get(Mirrors); ok {
 		for key := range entries.All() {
-			if name, ok := ledger.MirrorOf(key); ok {
+			if name, ok := mirrorledger.MirrorOf(key); ok {
 				return name, true
 			}
 		}
@@ -31,14 +31,14 @@ func (m *Manager) AnyMirror() (name string, exists bool) {
 }
 
 // HasMirrorTopics reports whether a mirror has entries for other topics than the given ones.
-func (m *Manager) HasMirrorTopics(mirror string, except []ledger.TopicChange) bool {
+func (m *Manager) HasMirrorTopics(mirror string, except []mirrorledger.TopicChange) bool {
 	entries := m.copyOf(Mirrors)
 	for _, t := range except {
-		delete(entries, ledger.TopicKey(t.Name))
+		delete(entries, mirrorledger.TopicKey(t.Name))
 	}
 	for key, text := range entries {
-		if _, isTopic := ledger.TopicOf(key); isTopic {
-			if t, err := ledger.ParseTopic(text); err == nil && t.Mirror == mirror {
+		if _, isTopic := mirrorledger.TopicOf(key); isTopic {
+			if t, err := mirrorledger.ParseTopic(text); err == nil && t.Mirror == mirror {
 				return true
 			}
 		}
@@ -79,7 +79,7 @@ func (m *Manager) checkMirrored(res Resource, changes []metadata.Versioned) erro
 		if key == tieredKey && m.isTiered(res) && !isTrue(r.Value) {
 			return operation.Rejectf(kerr.PolicyViolation, "%s: without its remote tier, the topic would lack records of mirror %s; promote it first", res, mirror)
 		}
-		if slices.Contains(ledger.FollowedSettings, key) || slices.Contains(ledger.RetentionSettings, key) {
+		if slices.Contains(mirrorledger.FollowedSettings, key) || slices.Contains(mirrorledger.RetentionSettings, key) {
 			return operation.Rejectf(kerr.PolicyViolation,
 				"%s: mirror %s takes %s from its source; change it there, or promote the topic first", res, mirror, key)
 		}

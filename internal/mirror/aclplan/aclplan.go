@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 )
 
 const anyName = "*"
@@ -145,7 +145,7 @@ const aclsPerWrite = 2000
 
 // Changes returns the writes that turn the copies into the wanted ones. Those that take access away come
 // first, so that no part of the series allows what neither its start nor its end does.
-func (local Local) Changes(wanted map[acl.Binding]bool, modes map[Resource]Mode) (changes []ledger.ACLChange) {
+func (local Local) Changes(wanted map[acl.Binding]bool, modes map[Resource]Mode) (changes []mirrorledger.ACLChange) {
 	var newDenies, oldAllows, newAllows, oldDenies []acl.Binding
 	for b := range wanted {
 		switch _, exists := local[b]; {
@@ -170,7 +170,7 @@ func (local Local) Changes(wanted map[acl.Binding]bool, modes map[Resource]Mode)
 		slices.SortFunc(list, Compare)
 		for _, b := range list {
 			if size == aclsPerWrite {
-				changes, size = append(changes, ledger.ACLChange{}), 0
+				changes, size = append(changes, mirrorledger.ACLChange{}), 0
 			}
 			last := &changes[len(changes)-1]
 			if size++; i%2 == 0 {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // Inventory holds the users, the quotas or the ACLs of both clusters.
@@ -24,14 +24,14 @@ type Item struct {
 }
 
 func (c *comparison) compareAccess() {
-	c.compareInventory(api.KindUsers, "SCRAM users", c.Users, "ottla configs --describe --entity-type users")
-	c.compareInventory(api.KindQuotas, "quotas", c.Quotas, "ottla configs --describe, for the entity types users, clients and ips")
-	c.compareInventory(api.KindACLs, "ACLs", c.ACLs, "ottla acls --list")
+	c.compareInventory(mirrorapi.KindUsers, "SCRAM users", c.Users, "ottla configs --describe --entity-type users")
+	c.compareInventory(mirrorapi.KindQuotas, "quotas", c.Quotas, "ottla configs --describe, for the entity types users, clients and ips")
+	c.compareInventory(mirrorapi.KindACLs, "ACLs", c.ACLs, "ottla acls --list")
 }
 
-func (c *comparison) compareInventory(kind api.Kind, plural string, inventory Inventory, list string) {
+func (c *comparison) compareInventory(kind mirrorapi.Kind, plural string, inventory Inventory, list string) {
 	if inventory.Unread != "" {
-		c.about(api.KindUnchecked, "", "").warn("compare them yourself with "+list, "the %s were not compared: %s", plural, inventory.Unread)
+		c.about(mirrorapi.KindUnchecked, "", "").warn("compare them yourself with "+list, "the %s were not compared: %s", plural, inventory.Unread)
 	}
 	items := slices.SortedFunc(slices.Values(inventory.Source), func(a, b Item) int { return strings.Compare(a.Text, b.Text) })
 	for _, item := range slices.CompactFunc(items, func(a, b Item) bool { return a.Text == b.Text }) {

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // Purpose says why the clusters are compared.
@@ -46,7 +46,7 @@ type Clusters struct {
 	Topics []Topic
 	// Reserved are the selected topics that no mirror copies, because their names begin with two underscores.
 	Reserved []string
-	Groups   []api.Group
+	Groups   []mirrorapi.Group
 	// GroupsUnread is why Groups may lack some.
 	GroupsUnread string
 	// OffsetsAgeMs is the age of the oldest copy of group offsets, or -1.
@@ -56,25 +56,25 @@ type Clusters struct {
 	// Users, Quotas and ACLs are what clients need besides their topics.
 	Users, Quotas, ACLs Inventory
 	// Unchecked lists what else could not be read, as findings without a kind.
-	Unchecked []api.Finding
+	Unchecked []mirrorapi.Finding
 }
 
 // comparison collects the findings.
 type comparison struct {
 	*Clusters
 	topics   map[string]*Topic
-	findings []api.Finding
+	findings []mirrorapi.Finding
 }
 
 // Compare returns the differences. Those that block come first.
-func Compare(clusters *Clusters) []api.Finding {
-	c := &comparison{Clusters: clusters, topics: map[string]*Topic{}, findings: []api.Finding{}}
+func Compare(clusters *Clusters) []mirrorapi.Finding {
+	c := &comparison{Clusters: clusters, topics: map[string]*Topic{}, findings: []mirrorapi.Finding{}}
 	for i := range c.Topics {
 		c.topics[c.Topics[i].Name] = &c.Topics[i]
 		c.compareTopic(&c.Topics[i])
 	}
 	for _, name := range c.Reserved {
-		c.about(api.KindTopics, name, "").warn("if an application needs it, copy its records with another tool",
+		c.about(mirrorapi.KindTopics, name, "").warn("if an application needs it, copy its records with another tool",
 			"topic %s is not copied, because its name begins with two underscores", name)
 	}
 	c.compareSource()
@@ -82,21 +82,21 @@ func Compare(clusters *Clusters) []api.Finding {
 	c.compareSettings()
 	c.compareAccess()
 	for _, f := range c.Unchecked {
-		f.Kind = api.KindUnchecked
+		f.Kind = mirrorapi.KindUnchecked
 		c.findings = append(c.findings, f)
 	}
-	rank := func(f api.Finding) int {
+	rank := func(f mirrorapi.Finding) int {
 		i := slices.Index(kinds, f.Kind)
 		if !f.Blocks {
 			i += len(kinds)
 		}
 		return i
 	}
-	slices.SortStableFunc(c.findings, func(a, b api.Finding) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(c.findings, func(a, b mirrorapi.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	return c.findings
 }
 
-var kinds = append(slices.Clone(api.BlockingKinds), api.KindRetention, api.KindSettings, api.KindUsers, api.KindQuotas, api.KindACLs, api.KindUnchecked)
+var kinds = append(slices.Clone(mirrorapi.BlockingKinds), mirrorapi.KindRetention, mirrorapi.KindSettings, mirrorapi.KindUsers, mirrorapi.KindQuotas, mirrorapi.KindACLs, mirrorapi.KindUnchecked)
 
 // compareSource reports a source that was not read. That blocks unless every topic is promoted already, as it is
 // when an operator repeats the command after the source was shut down.
@@ -105,9 +105,9 @@ func (c *comparison) compareSource() {
 		return
 	}
 	if c.IsClosed && !c.isCopying() {
-		c.about(api.KindUnchecked, "", "").warn(c.UnreadRemedy, "the source was not compared: %s", c.Unread)
+		c.about(mirrorapi.KindUnchecked, "", "").warn(c.UnreadRemedy, "the source was not compared: %s", c.Unread)
 	} else {
-		c.about(api.KindRecords, "", "").block(c.UnreadRemedy, "the source was not compared: %s", c.Unread)
+		c.about(mirrorapi.KindRecords, "", "").block(c.UnreadRemedy, "the source was not compared: %s", c.Unread)
 	}
 }
 
@@ -118,11 +118,11 @@ func (c *comparison) isCopying() bool {
 // subject adds findings about one object.
 type subject struct {
 	c *comparison
-	f api.Finding
+	f mirrorapi.Finding
 }
 
-func (c *comparison) about(kind api.Kind, topic, group string) subject {
-	return subject{c, api.Finding{Kind: kind, Topic: topic, Group: group}}
+func (c *comparison) about(kind mirrorapi.Kind, topic, group string) subject {
+	return subject{c, mirrorapi.Finding{Kind: kind, Topic: topic, Group: group}}
 }
 
 func (s subject) add(blocks bool, remedy, format string, args ...any) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // equalClusters have topic t with ten records, and group g at offset 5.
@@ -15,9 +15,9 @@ func equalClusters() *Clusters {
 		Mirror: "m", Purpose: Promoting, QuietMs: 5000, OffsetsAgeMs: -1,
 		Topics: []Topic{{
 			Name: "t", State: Copying, MinISR: 2, Source: []SourcePartition{{HighWatermark: 10, End: 10}},
-			Destination: []api.Partition{{Topic: "t", State: api.Copying, HighWatermark: 10, End: 10, IdleMs: 5000, Expiry: &api.Expiry{}}},
+			Destination: []mirrorapi.Partition{{Topic: "t", State: mirrorapi.Copying, HighWatermark: 10, End: 10, IdleMs: 5000, Expiry: &mirrorapi.Expiry{}}},
 		}},
-		Groups: []api.Group{{ID: "g", IsListed: true, Offsets: []api.GroupOffset{{Topic: "t", Source: 5, Destination: 5, Writer: api.ByMirror}}}},
+		Groups: []mirrorapi.Group{{ID: "g", IsListed: true, Offsets: []mirrorapi.GroupOffset{{Topic: "t", Source: 5, Destination: 5, Writer: mirrorapi.ByMirror}}}},
 	}
 }
 
@@ -26,9 +26,9 @@ type parts struct {
 	*Clusters
 	topic  *Topic
 	theirs *SourcePartition
-	ours   *api.Partition
-	group  *api.Group
-	offset *api.GroupOffset
+	ours   *mirrorapi.Partition
+	group  *mirrorapi.Group
+	offset *mirrorapi.GroupOffset
 }
 
 func TestCompare(t *testing.T) {
@@ -50,7 +50,7 @@ func TestCompare(t *testing.T) {
 			func(p parts) { p.IsClosed, p.Topics = true, append(p.Topics, Topic{Name: "u", State: Deleted}) }, "![topics]", "--accept topics",
 		},
 		"a new partition":                       {func(p parts) { p.topic.Source = append(p.topic.Source, SourcePartition{}) }, "![topics]", "2 partitions"},
-		"a stopped partition":                   {func(p parts) { p.ours.State = api.Stopped }, "![topics]", "failover --mirror m --topic t"},
+		"a stopped partition":                   {func(p parts) { p.ours.State = mirrorapi.Stopped }, "![topics]", "failover --mirror m --topic t"},
 		"a re-created topic":                    {func(p parts) { p.topic.State, p.topic.IsRecreated = Promoted, true }, "![topics]", "re-created"},
 		"a rehearsed topic":                     {func(p parts) { p.topic.State, p.topic.LeftBehind = Promoted, 3 }, "![records]", "3 offsets"},
 		"a topic that was rehearsed under load": {func(p parts) { p.topic.State, p.topic.LeftBehind = FailedOver, 3 }, "![records]", "3 offsets"},
@@ -76,7 +76,7 @@ func TestCompare(t *testing.T) {
 		"a source that is shut down":          {func(p parts) { p.Unread, p.IsClosed, p.topic.State, p.topic.Source = "timeout", true, Promoted, nil }, "[unchecked]", ""},
 		"skipped records":                     {func(p parts) { p.ours.Skipped = 4 }, "[records]", "deleted 4 offsets"},
 		"a recent record":                     {func(p parts) { p.ours.IdleMs = 4999 }, "![producers]", "quiet"},
-		"an open transaction":                 {func(p parts) { p.ours.Open = []api.Transaction{{ProducerID: 7}} }, "![producers]", "producer 7"},
+		"an open transaction":                 {func(p parts) { p.ours.Open = []mirrorapi.Transaction{{ProducerID: 7}} }, "![producers]", "producer 7"},
 		"uncommitted records":                 {func(p parts) { p.theirs.End = 11 }, "![producers]", "not committed"},
 		"below the min ISR":                   {func(p parts) { p.theirs.ShrunkISR = 1 }, "[min-isr]", "committed all"},
 		"at the min ISR":                      {func(p parts) { p.theirs.ShrunkISR = 2 }, "", ""},
@@ -91,16 +91,18 @@ func TestCompare(t *testing.T) {
 		"an old offset of a group in use": {
 			func(p parts) { p.Purpose, p.offset.Destination, p.group.IsInUse = Planning, 4, true }, "![offsets]", "stop its consumers there",
 		},
-		"a rewound group":          {func(p parts) { p.offset.Destination, p.offset.Writer = 8, api.ByUnknown }, "![offsets]", "skip records"},
-		"a group that has read on": {func(p parts) { p.offset.Destination, p.offset.Writer = 8, api.ByConsumer }, "[offsets]", "read on"},
+		"a rewound group":          {func(p parts) { p.offset.Destination, p.offset.Writer = 8, mirrorapi.ByUnknown }, "![offsets]", "skip records"},
+		"a group that has read on": {func(p parts) { p.offset.Destination, p.offset.Writer = 8, mirrorapi.ByConsumer }, "[offsets]", "read on"},
 		"an offset beyond the end": {func(p parts) { p.offset.Source, p.offset.Destination = 99, 10 }, "[offsets]", "beyond the last record"},
 		"an expired offset":        {func(p parts) { p.offset.Source = -1 }, "[offsets]", "--delete-offsets"},
 		"a hidden group":           {func(p parts) { p.group.IsListed, p.group.Unreadable = false, "denied" }, "![offsets] denied", ""},
 		"a hidden group with only its own commits": {
-			func(p parts) { p.group.IsListed, p.group.Unreadable, p.offset.Writer = false, "denied", api.ByConsumer }, "[offsets] denied", "",
+			func(p parts) {
+				p.group.IsListed, p.group.Unreadable, p.offset.Writer = false, "denied", mirrorapi.ByConsumer
+			}, "[offsets] denied", "",
 		},
-		"an offset that only the destination has": {func(p parts) { p.offset.Source, p.offset.Writer = -1, api.ByConsumer }, "[offsets]", "only a test"},
-		"a group that only the destination has":   {func(p parts) { p.group.IsListed, p.offset.Source, p.offset.Writer = false, -1, api.ByConsumer }, "", ""},
+		"an offset that only the destination has": {func(p parts) { p.offset.Source, p.offset.Writer = -1, mirrorapi.ByConsumer }, "[offsets]", "only a test"},
+		"a group that only the destination has":   {func(p parts) { p.group.IsListed, p.offset.Source, p.offset.Writer = false, -1, mirrorapi.ByConsumer }, "", ""},
 		"a missing coordinator":                   {func(p parts) { p.GroupsUnread = "no leader" }, "![offsets]", "no leader"},
 		"a group id for a shell":                  {func(p parts) { p.group.ID, p.offset.Destination = "it's $x", 4 }, "![offsets]", `--group 'it'\''s $x' `},
 		"a share group in order":                  {func(p parts) { p.group.IsShare, p.offset.Unfinished = true, new(int64(5)) }, "", ""},
@@ -119,7 +121,7 @@ func TestCompare(t *testing.T) {
 		},
 		"unread ACLs":                   {func(p parts) { p.ACLs.Unread = "denied" }, "[unchecked]", "ACLs"},
 		"a failover with a lag":         {func(p parts) { p.Purpose, p.topic.Source, p.ours.SourceEnd = FailingOver, nil, 12 }, "[records]", "offsets 10 to 11"},
-		"a failover of a stopped topic": {func(p parts) { p.Purpose, p.topic.Source, p.ours.State = FailingOver, nil, api.Stopped }, "[topics]", ""},
+		"a failover of a stopped topic": {func(p parts) { p.Purpose, p.topic.Source, p.ours.State = FailingOver, nil, mirrorapi.Stopped }, "[topics]", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := equalClusters()
@@ -141,7 +143,7 @@ func TestCompare(t *testing.T) {
 func TestFindingsThatBlockComeFirst(t *testing.T) {
 	c := equalClusters()
 	c.Topics[0].Destination[0].Skipped, c.Groups[0].IsActive = 1, true
-	if got := Compare(c); len(got) != 2 || got[0].Kind != api.KindConsumers {
+	if got := Compare(c); len(got) != 2 || got[0].Kind != mirrorapi.KindConsumers {
 		t.Errorf("got %v", got)
 	}
 }
@@ -149,16 +151,16 @@ func TestFindingsThatBlockComeFirst(t *testing.T) {
 func TestWriter(t *testing.T) {
 	for name, test := range map[string]struct {
 		Evidence
-		want api.Writer
+		want mirrorapi.Writer
 	}{
-		"the last copy, after a smoke test":     {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: 5, IsUsed: true}, api.ByMirror},
-		"a commit after the last copy":          {Evidence{Offset: 6, LeaderEpoch: -1, LastCopy: 5}, api.ByConsumer},
-		"a commit before any copy":              {Evidence{Offset: 6, LeaderEpoch: 3, LastCopy: NeverCopied}, api.ByUnknown},
-		"a leader epoch, after a restart":       {Evidence{Offset: 6, LeaderEpoch: 3, LastCopy: CopyUnknown}, api.ByConsumer},
-		"a used group, after a restart":         {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: CopyUnknown, IsUsed: true}, api.ByUnknown},
-		"an unused group, after a restart":      {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: CopyUnknown}, api.ByMirror},
-		"a commit from before a failback":       {Evidence{Offset: 9, LeaderEpoch: 3, LastCopy: CopyUnknown, IsFailback: true, Cut: 5, FirstEpoch: 8}, api.ByMirror},
-		"a commit of a record after a failback": {Evidence{Offset: 9, LeaderEpoch: 8, LastCopy: CopyUnknown, IsFailback: true, Cut: 5, FirstEpoch: 8}, api.ByConsumer},
+		"the last copy, after a smoke test":     {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: 5, IsUsed: true}, mirrorapi.ByMirror},
+		"a commit after the last copy":          {Evidence{Offset: 6, LeaderEpoch: -1, LastCopy: 5}, mirrorapi.ByConsumer},
+		"a commit before any copy":              {Evidence{Offset: 6, LeaderEpoch: 3, LastCopy: NeverCopied}, mirrorapi.ByUnknown},
+		"a leader epoch, after a restart":       {Evidence{Offset: 6, LeaderEpoch: 3, LastCopy: CopyUnknown}, mirrorapi.ByConsumer},
+		"a used group, after a restart":         {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: CopyUnknown, IsUsed: true}, mirrorapi.ByUnknown},
+		"an unused group, after a restart":      {Evidence{Offset: 5, LeaderEpoch: -1, LastCopy: CopyUnknown}, mirrorapi.ByMirror},
+		"a commit from before a failback":       {Evidence{Offset: 9, LeaderEpoch: 3, LastCopy: CopyUnknown, IsFailback: true, Cut: 5, FirstEpoch: 8}, mirrorapi.ByMirror},
+		"a commit of a record after a failback": {Evidence{Offset: 9, LeaderEpoch: 8, LastCopy: CopyUnknown, IsFailback: true, Cut: 5, FirstEpoch: 8}, mirrorapi.ByConsumer},
 	} {
 		if got := test.Writer(); got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)

@@ -3,7 +3,7 @@ package cutover
 import (
 	"fmt"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // What a coordinator knows of its last copy of an offset, if not the offset itself.
@@ -32,34 +32,34 @@ type Evidence struct {
 }
 
 // Writer returns who has written the offset. A member that has joined and read nothing leaves a copy a copy.
-func (e Evidence) Writer() api.Writer {
+func (e Evidence) Writer() mirrorapi.Writer {
 	hasMoved := e.LastCopy >= 0 && e.LastCopy != e.Offset
 	switch {
 	case e.LastCopy == e.Offset:
-		return api.ByMirror
+		return mirrorapi.ByMirror
 	case e.IsFailback: // only its leader epoch proves that a commit beyond the cut is not of an unmirrored record
 		if e.LeaderEpoch >= e.FirstEpoch || hasMoved && e.Offset <= e.Cut {
-			return api.ByConsumer
+			return mirrorapi.ByConsumer
 		}
-		return api.ByMirror
+		return mirrorapi.ByMirror
 	case hasMoved && e.IsRewound: // the consumer has started beyond records that the group is to read again
-		return api.ByUnknown
+		return mirrorapi.ByUnknown
 	case hasMoved:
-		return api.ByConsumer
+		return mirrorapi.ByConsumer
 	case e.LastCopy == NeverCopied: // the consumer has started where auto.offset.reset told it to
-		return api.ByUnknown
+		return mirrorapi.ByUnknown
 	case e.LeaderEpoch >= 0:
-		return api.ByConsumer
+		return mirrorapi.ByConsumer
 	case e.IsUsed:
-		return api.ByUnknown
+		return mirrorapi.ByUnknown
 	}
-	return api.ByMirror
+	return mirrorapi.ByMirror
 }
 
 // MayOverwrite reports whether a mirror may replace a group's offset by the source's. Consumers that have moved to the
 // destination keep their progress, also while they are stopped, so only a copy ever moves back.
-func MayOverwrite(o api.GroupOffset) bool {
-	return o.Source >= 0 && (o.Destination < 0 || o.Writer == api.ByMirror || o.Source > o.Destination)
+func MayOverwrite(o mirrorapi.GroupOffset) bool {
+	return o.Source >= 0 && (o.Destination < 0 || o.Writer == mirrorapi.ByMirror || o.Source > o.Destination)
 }
 
 // verdict is what follows from a group's two offsets of a partition.
@@ -89,7 +89,7 @@ func (v verdict) blocks() bool {
 
 // tally is the first offset of a group with some verdict, and how many have it.
 type tally struct {
-	first  api.GroupOffset
+	first  mirrorapi.GroupOffset
 	want   int64
 	count  int
 	blocks bool
@@ -98,24 +98,24 @@ type tally struct {
 func (c *comparison) compareGroups() {
 	switch {
 	case c.Purpose == FailingOver && c.OffsetsAgeMs >= 0 && c.isCopying():
-		c.about(api.KindOffsets, "", "").warn("expect consumers to repeat records", "some group offsets were last copied %s ago or earlier", seconds(c.OffsetsAgeMs))
+		c.about(mirrorapi.KindOffsets, "", "").warn("expect consumers to repeat records", "some group offsets were last copied %s ago or earlier", seconds(c.OffsetsAgeMs))
 	case c.GroupsUnread != "":
-		c.about(api.KindOffsets, "", "").block("remove the cause", "not all groups were compared: %s", c.GroupsUnread)
+		c.about(mirrorapi.KindOffsets, "", "").block("remove the cause", "not all groups were compared: %s", c.GroupsUnread)
 	}
 	for _, g := range c.Groups {
 		c.compareGroup(g)
 	}
 }
 
-func (c *comparison) compareGroup(g api.Group) {
+func (c *comparison) compareGroup(g mirrorapi.Group) {
 	if g.Unreadable != "" {
 		// A group that only has commits of its own may never have existed at the source.
 		matters := g.IsListed || g.WasCopied && c.isCopying()
 		for _, o := range g.Offsets {
 			t := c.topics[o.Topic]
-			matters = matters || t != nil && c.mustMatch(t) && o.Writer != api.ByConsumer
+			matters = matters || t != nil && c.mustMatch(t) && o.Writer != mirrorapi.ByConsumer
 		}
-		c.about(api.KindOffsets, "", g.ID).add(matters, "remove the cause, or change the groups with "+c.command("alter")+" --groups", "%s", g.Unreadable)
+		c.about(mirrorapi.KindOffsets, "", g.ID).add(matters, "remove the cause, or change the groups with "+c.command("alter")+" --groups", "%s", g.Unreadable)
 		return
 	}
 	var tallies [equal]tally
@@ -134,9 +134,9 @@ func (c *comparison) compareGroup(g api.Group) {
 		}
 	}
 	if g.IsActive && readsCopy {
-		c.about(api.KindConsumers, "", g.ID).block("stop its consumers there", "group %q has members at the source", g.ID)
+		c.about(mirrorapi.KindConsumers, "", g.ID).block("stop its consumers there", "group %q has members at the source", g.ID)
 	} else if g.IsCommitting && readsCopy {
-		c.about(api.KindConsumers, "", g.ID).warn("if a consumer with assigned partitions still runs there, stop it",
+		c.about(mirrorapi.KindConsumers, "", g.ID).warn("if a consumer with assigned partitions still runs there, stop it",
 			"group %q has no members at the source, but has recently committed offsets there", g.ID)
 	}
 	for v, t := range tallies {
@@ -147,9 +147,9 @@ func (c *comparison) compareGroup(g api.Group) {
 }
 
 // judge returns the verdict on an offset, and the offset that the destination should have.
-func (c *comparison) judge(g api.Group, o api.GroupOffset, t *Topic) (_ verdict, want int64) {
+func (c *comparison) judge(g mirrorapi.Group, o mirrorapi.GroupOffset, t *Topic) (_ verdict, want int64) {
 	if o.Source < 0 {
-		if o.Writer == api.ByMirror && t.State == Copying {
+		if o.Writer == mirrorapi.ByMirror && t.State == Copying {
 			return expired, -1
 		}
 		if g.IsListed && o.Destination > 0 && t.State == Copying {
@@ -180,9 +180,9 @@ func (c *comparison) judge(g api.Group, o api.GroupOffset, t *Topic) (_ verdict,
 		return equal, want
 	case o.Destination < least:
 		return behind, want
-	case o.Destination > want && t.isWritable() && (o.Writer == api.ByConsumer || o.Destination > end):
+	case o.Destination > want && t.isWritable() && (o.Writer == mirrorapi.ByConsumer || o.Destination > end):
 		return equal, want
-	case o.Destination > want && o.Writer == api.ByConsumer:
+	case o.Destination > want && o.Writer == mirrorapi.ByConsumer:
 		return moved, want
 	case o.Destination > want:
 		return ahead, want
@@ -194,7 +194,7 @@ func (c *comparison) judge(g api.Group, o api.GroupOffset, t *Topic) (_ verdict,
 	return equal, want
 }
 
-func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
+func (c *comparison) reportOffsets(g mirrorapi.Group, v verdict, t tally) {
 	o, tool := t.first, "consumer-groups"
 	if g.IsShare {
 		tool = "share-groups"
@@ -209,11 +209,11 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	case mayCopy && g.Uncopied != "":
 		remedy = "remove the cause: " + g.Uncopied
 	}
-	about := c.about(api.KindOffsets, o.Topic, g.ID)
-	if v == ahead && o.Writer == api.ByUnknown {
+	about := c.about(mirrorapi.KindOffsets, o.Topic, g.ID)
+	if v == ahead && o.Writer == mirrorapi.ByUnknown {
 		accept := "use --accept offsets"
 		if c.topics[o.Topic].isWritable() {
-			accept = c.accepting(api.KindOffsets)
+			accept = c.accepting(mirrorapi.KindOffsets)
 		}
 		remedy = "if its consumers have read that far, " + accept + "; otherwise " + remedy
 	}
@@ -228,7 +228,7 @@ func (c *comparison) reportOffsets(g api.Group, v verdict, t tally) {
 	case moved:
 		about.warn("if that was only a test, run "+reset, "%s, since its consumers have read on at the destination%s", both, more)
 	case redelivered:
-		c.about(api.KindRedelivery, o.Topic, g.ID).block("let its consumers finish all records at the source, or use --accept redelivery",
+		c.about(mirrorapi.KindRedelivery, o.Topic, g.ID).block("let its consumers finish all records at the source, or use --accept redelivery",
 			"share group %q has processed %d records of %s beyond its start offset %d, and would get them again%s", g.ID, t.want, name, o.Source, more)
 	case begun:
 		about.warn("if that was only a test, run "+forget+"; the mirror then copies the source's offsets again",

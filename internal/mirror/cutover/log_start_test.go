@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 func TestAGroupBelowTheLogStartIsComparedFromThere(t *testing.T) {
@@ -14,9 +14,9 @@ func TestAGroupBelowTheLogStartIsComparedFromThere(t *testing.T) {
 			Purpose: Promoting,
 			Topics: []Topic{{
 				Name: "t", State: Copying, Source: []SourcePartition{{Start: 50, HighWatermark: 90, End: 90}},
-				Destination: []api.Partition{{Topic: "t", State: api.Copying, Start: 50, HighWatermark: 90, End: 90}},
+				Destination: []mirrorapi.Partition{{Topic: "t", State: mirrorapi.Copying, Start: 50, HighWatermark: 90, End: 90}},
 			}},
-			Groups: []api.Group{{ID: "g", Offsets: []api.GroupOffset{{Topic: "t", Source: 10, Destination: destination, Writer: api.ByUnknown}}}},
+			Groups: []mirrorapi.Group{{ID: "g", Offsets: []mirrorapi.GroupOffset{{Topic: "t", Source: 10, Destination: destination, Writer: mirrorapi.ByUnknown}}}},
 		})
 		if (len(findings) == 0) != (remedy == "") || !strings.Contains(fmt.Sprint(findings), remedy) {
 			t.Errorf("offset %d at the destination gives %v, want %q", destination, findings, remedy)

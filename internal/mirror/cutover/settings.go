@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // Setting is a setting of a topic or a group, with its effective values.
@@ -61,7 +61,7 @@ func (c *comparison) compareSettings() {
 	for _, t := range c.Topics {
 		for _, s := range t.Settings {
 			if s.IsOwn {
-				c.compareOwn(c.about(api.KindSettings, t.Name, ""), "topic", t.Name, s)
+				c.compareOwn(c.about(mirrorapi.KindSettings, t.Name, ""), "topic", t.Name, s)
 			} else if s.Invalid != "" || s.Source != s.Destination {
 				inheritedBy[s] = append(inheritedBy[s], t.Name)
 			}
@@ -71,7 +71,7 @@ func (c *comparison) compareSettings() {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(inheritedBy[a][0], inheritedBy[b][0]))
 	}) {
 		names := inheritedBy[s]
-		about, more := c.about(api.KindSettings, names[0], ""), andMore(len(names), "topics")
+		about, more := c.about(mirrorapi.KindSettings, names[0], ""), andMore(len(names), "topics")
 		if s.Invalid != "" {
 			about.warn("choose a value with ottla configs --alter --topic "+names[0], "topic %s%s inherits %s=%s at the source, which is not copied: %s",
 				names[0], more, s.Key, s.Source, s.Invalid)
@@ -82,7 +82,7 @@ func (c *comparison) compareSettings() {
 	}
 	for _, g := range c.GroupSettings {
 		for _, s := range g.Settings {
-			c.compareOwn(c.about(api.KindSettings, "", g.Group), "group", g.Group, s)
+			c.compareOwn(c.about(mirrorapi.KindSettings, "", g.Group), "group", g.Group, s)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 // State says what the destination has of a topic.
@@ -36,7 +36,7 @@ type Topic struct {
 	// WantedReplicas is the source's replication factor, or the destination's default if that is higher.
 	Replicas, WantedReplicas int
 
-	Destination []api.Partition
+	Destination []mirrorapi.Partition
 	Source      []SourcePartition // empty if the source was not read
 	// MinISR is the source's min.insync.replicas, capped at its replication factor.
 	MinISR int
@@ -64,7 +64,7 @@ func (t *Topic) isWritable() bool { return t.State == Promoted || t.State == Fai
 func (c *comparison) mustMatch(t *Topic) bool { return t.State != FailedOver || !c.IsClosed }
 
 // accepting says how to accept a finding about a promoted topic. --accept would also cover the topics that are still copied.
-func (c *comparison) accepting(kind api.Kind) string {
+func (c *comparison) accepting(kind mirrorapi.Kind) string {
 	if c.isCopying() {
 		return "promote the other topics with --topic before you use --accept " + string(kind)
 	}
@@ -72,7 +72,7 @@ func (c *comparison) accepting(kind api.Kind) string {
 }
 
 func (c *comparison) compareTopic(t *Topic) {
-	about := c.about(api.KindTopics, t.Name, "")
+	about := c.about(mirrorapi.KindTopics, t.Name, "")
 	exclude := "leave it out with " + c.command("alter") + " --exclude"
 	copyAgain := "delete it at the destination with ottla topics --delete --topic " + t.Name + " to have it copied again"
 	if c.IsClosed {
@@ -107,18 +107,18 @@ func (c *comparison) compareStorage(t *Topic, copyAgain string) {
 	}
 	for _, p := range t.Destination {
 		if p.TierError != "" {
-			c.about(api.KindRecords, t.Name, "").add(t.State == Copying, remedy, "the destination cannot read the tiered records of %s: %s", p.Name(), p.TierError)
+			c.about(mirrorapi.KindRecords, t.Name, "").add(t.State == Copying, remedy, "the destination cannot read the tiered records of %s: %s", p.Name(), p.TierError)
 		}
 	}
 	if t.State == Copying && t.Replicas < t.WantedReplicas {
-		c.about(api.KindTopics, t.Name, "").warn(
+		c.about(mirrorapi.KindTopics, t.Name, "").warn(
 			fmt.Sprintf("with enough brokers, run ottla rebalance --topic %s --replication-factor %d --execute", t.Name, t.WantedReplicas),
 			"topic %s has replication factor %d at the destination, instead of %d", t.Name, t.Replicas, t.WantedReplicas)
 	}
 }
 
 func (c *comparison) compareCopy(t *Topic, copyAgain string) {
-	about := c.about(api.KindTopics, t.Name, "")
+	about := c.about(mirrorapi.KindTopics, t.Name, "")
 	keep := "keep it as it is with " + c.command("failover") + " --topic " + t.Name
 	switch {
 	case t.Lost != "" && !t.IsRecreated:
@@ -135,7 +135,7 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 	}
 	for i, p := range t.Destination {
 		switch {
-		case p.State == api.Stopped:
+		case p.State == mirrorapi.Stopped:
 			about.block(keep+", or "+copyAgain, "%s has stopped: %s", p.Name(), p.Cause)
 		case c.Purpose == FailingOver:
 			c.predictFailover(p)
@@ -149,15 +149,15 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 	}
 }
 
-func (c *comparison) compareRecords(p api.Partition, at SourcePartition) {
-	records, producers := c.about(api.KindRecords, p.Topic, ""), c.about(api.KindProducers, p.Topic, "")
+func (c *comparison) compareRecords(p mirrorapi.Partition, at SourcePartition) {
+	records, producers := c.about(mirrorapi.KindRecords, p.Topic, ""), c.about(mirrorapi.KindProducers, p.Topic, "")
 	watch, stop := "watch it with "+c.command("describe"), "stop the source's producers"
 	behind, producer := fmt.Sprintf("%s is %d offsets behind", p.Name(), at.HighWatermark-p.HighWatermark), "a producer without an id"
 	if p.LastProducer >= 0 {
 		producer = fmt.Sprint("producer ", p.LastProducer)
 	}
 	switch {
-	case p.State != api.Copying:
+	case p.State != mirrorapi.Copying:
 		records.block(watch, "%s is %s", p.Name(), strings.TrimSuffix(p.State+": "+p.Cause, ": "))
 	case at.HighWatermark < 0:
 		records.block("repair the source", "the end of %s at the source is unknown: %s", p.Name(), at.Unread)
@@ -188,9 +188,9 @@ func (c *comparison) compareRecords(p api.Partition, at SourcePartition) {
 
 // compareUncommitted finds the records that the source has acknowledged with acks=1, and shows to no consumer yet.
 // Below the min ISR, they stay so until a follower returns.
-func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePartition) {
+func (c *comparison) compareUncommitted(t *Topic, p mirrorapi.Partition, at SourcePartition) {
 	repair := "restore the source's replicas, or lower min.insync.replicas there with ottla configs --alter --topic " + t.Name
-	minISR, uncommitted := c.about(api.KindMinISR, t.Name, ""), at.End-at.HighWatermark
+	minISR, uncommitted := c.about(mirrorapi.KindMinISR, t.Name, ""), at.End-at.HighWatermark
 	isBelow := at.ShrunkISR > 0 && at.ShrunkISR < t.MinISR
 	below := fmt.Sprintf("%s has %d in-sync replicas at the source, and needs %d", p.Name(), at.ShrunkISR, t.MinISR)
 	switch {
@@ -202,38 +202,38 @@ func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePart
 	case isBelow:
 		minISR.warn(repair, "%s; it has committed all its records", below)
 	case uncommitted > 0:
-		c.about(api.KindProducers, t.Name, "").block("stop the source's producers, and wait for its followers",
+		c.about(mirrorapi.KindProducers, t.Name, "").block("stop the source's producers, and wait for its followers",
 			"%s has %d offsets at the source that are not committed yet", p.Name(), uncommitted)
 	}
 }
 
 // comparePromoted checks a topic of an earlier wave or of a rehearsal.
 func (c *comparison) comparePromoted(t *Topic, copyAgain, exclude string) {
-	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and " + c.accepting(api.KindRecords)
-	repair := "repair the source, or " + c.accepting(api.KindRecords)
+	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, copy those records yourself, and " + c.accepting(mirrorapi.KindRecords)
+	repair := "repair the source, or " + c.accepting(mirrorapi.KindRecords)
 	switch {
 	case t.IsEmptyAtSource:
-		c.about(api.KindTopics, t.Name, "").warn("move the client that has created it to the destination, and delete the empty topic at the source, or "+exclude,
+		c.about(mirrorapi.KindTopics, t.Name, "").warn("move the client that has created it to the destination, and delete the empty topic at the source, or "+exclude,
 			"the source has re-created the promoted topic %s, without records", t.Name)
 	case t.IsRecreated:
-		c.about(api.KindTopics, t.Name, "").block("move its clients to the destination, copy its new records yourself, and "+exclude+
+		c.about(mirrorapi.KindTopics, t.Name, "").block("move its clients to the destination, copy its new records yourself, and "+exclude+
 			"; only if the promotion was a rehearsal, "+copyAgain,
 			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
 	case t.IsUnread:
-		c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), repair, "the promoted topic %s was not compared: %s", t.Name, t.Lost)
+		c.about(mirrorapi.KindRecords, t.Name, "").add(c.mustMatch(t), repair, "the promoted topic %s was not compared: %s", t.Name, t.Lost)
 	case t.Lost != "" && !c.IsClosed:
-		c.about(api.KindUnchecked, t.Name, "").warn("if the source still has it, grant Describe on it to the mirror's user",
+		c.about(mirrorapi.KindUnchecked, t.Name, "").warn("if the source still has it, grant Describe on it to the mirror's user",
 			"the promoted topic %s was not compared: %s", t.Name, t.Lost)
 	case t.LeftBehind > 0:
-		c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
+		c.about(mirrorapi.KindRecords, t.Name, "").add(c.mustMatch(t), remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
 	default:
 		if len(t.Source) > len(t.Destination) {
-			c.about(api.KindTopics, t.Name, "").warn(fmt.Sprintf("run ottla topics --alter --topic %s --partitions %d", t.Name, len(t.Source)),
+			c.about(mirrorapi.KindTopics, t.Name, "").warn(fmt.Sprintf("run ottla topics --alter --topic %s --partitions %d", t.Name, len(t.Source)),
 				"the promoted topic %s has %d partitions at the source, and %d at the destination", t.Name, len(t.Source), len(t.Destination))
 		}
 		for i, at := range t.Source {
 			if at.HighWatermark < 0 {
-				c.about(api.KindRecords, t.Name, "").add(c.mustMatch(t), repair,
+				c.about(mirrorapi.KindRecords, t.Name, "").add(c.mustMatch(t), repair,
 					"the end of the promoted %s-%d at the source is unknown: %s", t.Name, i, at.Unread)
 				return
 			}
@@ -242,8 +242,8 @@ func (c *comparison) comparePromoted(t *Topic, copyAgain, exclude string) {
 }
 
 // predictFailover says what a partition is known to lack.
-func (c *comparison) predictFailover(p api.Partition) {
-	records, promote := c.about(api.KindRecords, p.Topic, ""), "if the source is reachable, use "+c.command("promote")
+func (c *comparison) predictFailover(p mirrorapi.Partition) {
+	records, promote := c.about(mirrorapi.KindRecords, p.Topic, ""), "if the source is reachable, use "+c.command("promote")
 	switch {
 	case p.End < 0:
 		records.warn("start one of its brokers", "%s has no leader, so its records are unknown", p.Name())
@@ -253,7 +253,7 @@ func (c *comparison) predictFailover(p api.Partition) {
 		records.warn(promote, "%s ends at offset %d, and may lack the records of the last %s", p.Name(), p.End, seconds(p.LagMs))
 	}
 	for _, t := range p.Open {
-		c.about(api.KindProducers, p.Topic, "").warn("check its other partitions, which may have it as committed",
+		c.about(mirrorapi.KindProducers, p.Topic, "").warn("check its other partitions, which may have it as committed",
 			"%s would abort the transaction of producer %d that began at offset %d", p.Name(), t.ProducerID, t.FirstOffset)
 	}
 }
@@ -261,7 +261,7 @@ func (c *comparison) predictFailover(p api.Partition) {
 func seconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
 
 func (c *comparison) compareRetention(t *Topic) {
-	about := c.about(api.KindRetention, t.Name, "")
+	about := c.about(mirrorapi.KindRetention, t.Name, "")
 	apply := "apply the source's with " + c.command("apply-retention") + " --topic " + t.Name
 	switch deletes := Expiring(t.Destination); {
 	case !IsLimited(t.Retention):
@@ -284,8 +284,8 @@ func IsLimited(retention map[string]string) bool {
 }
 
 // Expiring describes what the source's retention would delete from a topic's partitions at once, or returns "".
-func Expiring(partitions []api.Partition) string {
-	var sum api.Expiry
+func Expiring(partitions []mirrorapi.Partition) string {
+	var sum mirrorapi.Expiry
 	var parts []string
 	for _, p := range partitions {
 		if p.Expiry == nil || p.Expiry.Offsets < 0 {

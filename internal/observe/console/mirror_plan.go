@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 type mirrorPlanPage struct {
 	Mirror                     string
 	Groups, Blocking, Warnings int
-	Findings                   []api.Finding
+	Findings                   []mirrorapi.Finding
 	Pager                      pager
 }
 
@@ -32,7 +32,7 @@ func (r *request) mirrorPlan() page {
 		return p
 	}
 	name := r.query.Get("mirror")
-	if r.mirrorLedger()[ledger.MirrorKey(name)] == "" {
+	if r.mirrorLedger()[mirrorledger.MirrorKey(name)] == "" {
 		return notFound("There is no mirror " + inspect.Clip(name) + ".")
 	}
 	command := r.command("mirror plan", "--mirror", name)
@@ -41,9 +41,9 @@ func (r *request) mirrorPlan() page {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, planTimeout)
 	defer cancel()
-	reply, err := inspect.Await(ctx, func(done func(inspect.Reply[api.Comparison])) {
-		r.node.Node().Mirrors().Plan(api.Cutover{Mirror: name, QuietMs: planQuietTime.Milliseconds()}, func(c api.Comparison, err error) {
-			done(inspect.Reply[api.Comparison]{Value: c, Err: err})
+	reply, err := inspect.Await(ctx, func(done func(inspect.Reply[mirrorapi.Comparison])) {
+		r.node.Node().Mirrors().Plan(mirrorapi.Cutover{Mirror: name, QuietMs: planQuietTime.Milliseconds()}, func(c mirrorapi.Comparison, err error) {
+			done(inspect.Reply[mirrorapi.Comparison]{Value: c, Err: err})
 		})
 	})
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror"
-	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
 type mirrorsPage struct {
@@ -37,7 +37,7 @@ type mirrorCard struct {
 	Problems       []string
 	ProblemsHidden bool `json:",omitempty"`
 
-	def ledger.Definition
+	def mirrorledger.Definition
 	sum mirror.TopicOverview
 }
 
@@ -56,12 +56,12 @@ type mirrorLag struct {
 }
 
 var mirrorTones = map[string]string{
-	api.Stopped: "bad", api.Offline: "bad", api.Retrying: "warn", api.Paused: "warn", api.Promoting: "accent", api.Copying: "good",
+	mirrorapi.Stopped: "bad", mirrorapi.Offline: "bad", mirrorapi.Retrying: "warn", mirrorapi.Paused: "warn", mirrorapi.Promoting: "accent", mirrorapi.Copying: "good",
 }
 
 func mirrorLagOf(o mirror.TopicOverview) mirrorLag {
 	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, o.Lag, time.Duration(o.LagMs) * time.Millisecond}
-	if o.State == api.Promoted || o.State == api.Offline || o.Partitions == 0 {
+	if o.State == mirrorapi.Promoted || o.State == mirrorapi.Offline || o.Partitions == 0 {
 		l.Lag, l.LagTime = -1, -1
 	}
 	return l
@@ -69,7 +69,7 @@ func mirrorLagOf(o mirror.TopicOverview) mirrorLag {
 
 // mirrorLedger returns the stored state of the mirrors, which is empty without any.
 func (r *request) mirrorLedger() map[string]string {
-	return r.img.Configs.Get(image.ResourceBroker, ledger.Resource)
+	return r.img.Configs.Get(image.ResourceBroker, mirrorledger.Resource)
 }
 
 func (r *request) mirrors() page {
@@ -81,14 +81,14 @@ func (r *request) mirrors() page {
 	}
 	keys := slices.Sorted(maps.Keys(entries))
 	for _, key := range keys {
-		if name, isMirror := ledger.MirrorOf(key); isMirror {
+		if name, isMirror := mirrorledger.MirrorOf(key); isMirror {
 			cards[name] = newMirrorCard(name, entries[key], replies)
 			p.Mirrors = append(p.Mirrors, cards[name])
 		}
 	}
 	for _, key := range keys {
-		name, isTopic := ledger.TopicOf(key)
-		entry, err := ledger.ParseTopic(entries[key])
+		name, isTopic := mirrorledger.TopicOf(key)
+		entry, err := mirrorledger.ParseTopic(entries[key])
 		local, card := r.img.Topics.ByName(name), cards[entry.Mirror]
 		if !isTopic || err != nil || local == nil || local.ID != entry.ID || card == nil {
 			continue
@@ -111,13 +111,13 @@ func (r *request) mirrors() page {
 }
 
 func newMirrorCard(name, stored string, replies []inspect.Reply[map[string]mirror.Overview]) *mirrorCard {
-	def, err := ledger.ParseDefinition(stored)
+	def, err := mirrorledger.ParseDefinition(stored)
 	card := &mirrorCard{
 		Name: name, ClusterID: def.ClusterID, Source: def.Source, TopicPattern: def.Topics, GroupPattern: def.Groups,
 		ExcludePattern: def.Exclude, CopiesACLs: def.ACLs, Throttle: def.Throttle, def: def,
 	}
 	if err != nil {
-		card.sum.State = api.Stopped
+		card.sum.State = mirrorapi.Stopped
 	}
 	for _, reply := range replies {
 		card.Problems = append(card.Problems, reply.Value[name].Problems...)
@@ -133,11 +133,11 @@ func newMirrorCard(name, stored string, replies []inspect.Reply[map[string]mirro
 func (c *mirrorCard) finish() {
 	switch {
 	case c.def.Paused:
-		c.sum.Add(mirror.TopicOverview{State: api.Paused})
+		c.sum.Add(mirror.TopicOverview{State: mirrorapi.Paused})
 	case c.def.Closed:
-		c.sum.Add(mirror.TopicOverview{State: api.Promoted})
+		c.sum.Add(mirror.TopicOverview{State: mirrorapi.Promoted})
 	case c.sum.State == "":
-		c.sum.State = api.Starting
+		c.sum.State = mirrorapi.Starting
 	}
 	c.mirrorLag = mirrorLagOf(c.sum)
 }
@@ -149,7 +149,7 @@ func sumUpMirrorTopic(name string, t *image.Topic, replies []inspect.Reply[map[s
 		}
 	}
 	if missing := len(t.Partitions) - sum.Partitions; missing > 0 {
-		sum.Add(mirror.TopicOverview{State: api.Offline, Cause: "no leader has reported for " + plural(missing, "partition"), Lag: -1})
+		sum.Add(mirror.TopicOverview{State: mirrorapi.Offline, Cause: "no leader has reported for " + plural(missing, "partition"), Lag: -1})
 	}
 	sum.Partitions = len(t.Partitions) // two brokers report one while its leader changes
 	return sum

@@ -1,4 +1,4 @@
-package api
+package mirrorapi
 
 // Origin says how much of a promoted partition was copied from the cluster that it was promoted from.
 type Origin struct {

@@ -1,4 +1,4 @@
-package ledger
+package mirrorledger
 
 // An entry has one End and one Cut for each partition, so their keys are short.
 

@@ -1,9 +1,9 @@
-// Package ledger is the stored state of mirrors: their definitions, and the state of each mirror topic.
+// Package mirrorledger is the stored state of mirrors: their definitions, and the state of each mirror topic.
 //
 // Used by the controller, which writes it, and by package mirror, which acts on it.
 //
 // Never does I/O. Never treats an entry that it cannot read as absent: its topic stays read-only.
-package ledger
+package mirrorledger
 
 import (
 	"encoding/json"

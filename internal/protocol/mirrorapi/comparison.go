@@ -1,4 +1,4 @@
-package api
+package mirrorapi
 
 // Cutover asks what would differ between the clusters after a promotion or a failover. It changes nothing.
 type Cutover struct {

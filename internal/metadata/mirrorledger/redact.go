@@ -1,4 +1,4 @@
-package ledger
+package mirrorledger
 
 // hidden stands for a value that may be a secret.
 const hidden = "[hidden]"

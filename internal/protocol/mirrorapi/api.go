@@ -1,9 +1,9 @@
-// Package api has the bodies of the private Mirror API's requests and responses.
+// Package mirrorapi has the bodies of the private Mirror API's requests and responses.
 //
 // Used by package mirror, which serves them, and by the command.
 //
 // Never has a response with the client settings of a source.
-package api
+package mirrorapi
 
 import (
 	"encoding/json"

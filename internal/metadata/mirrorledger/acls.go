@@ -1,4 +1,4 @@
-package ledger
+package mirrorledger
 
 import (
 	"crypto/sha256"
