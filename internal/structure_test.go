@@ -129,8 +129,8 @@ replica < mirror/deletions;
 mirror/aclplan, mirror/cutover, mirror/deletions, mirror/source, security < mirror < node;
 
 # backups
-env < backup/task;
-metadata/acl, uuid, backup/task < backup/archive;
+env < env/task;
+metadata/acl, uuid, env/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source < backup;
 backup/archive, mirror/source < backup/upkeep;

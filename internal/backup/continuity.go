@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/record"
 )

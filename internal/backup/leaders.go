@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 

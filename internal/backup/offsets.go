@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
 

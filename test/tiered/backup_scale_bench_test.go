@@ -19,8 +19,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/backup"
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/remotestore"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )

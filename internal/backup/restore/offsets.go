@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"

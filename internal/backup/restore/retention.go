@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/backup/task"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/task"
 )
 
 // Expiry is what Expire has done, or would do.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
-	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/task"
 )
 
 // objectsAtOnce bounds the data objects that are in memory.

@@ -17,11 +17,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/restore"
-	"github.com/ottla-io/ottla/internal/backup/task"
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
