@@ -15,6 +15,9 @@ import (
 // NewUnsecuredValidator returns Kafka's default validator, which is meant for development: it
 // believes any unsigned token.
 func NewUnsecuredValidator(o Options) (*Validator, error) {
+	if err := o.checkUnsecured(); err != nil {
+		return nil, err
+	}
 	o.Log.Warn("OAUTHBEARER accepts unsigned tokens, so any client can claim any user: set sasl.oauthbearer.jwks.endpoint.url")
 	skew, err := strconv.Atoi(cmp.Or(o.Module["unsecuredValidatorAllowableClockSkewMs"], "0"))
 	if err != nil {

@@ -30,6 +30,9 @@ func NewValidator(o Options) (*Validator, error) {
 	if err := s.CheckClass("sasl.oauthbearer.jwt.validator.class", kafkaClasses+"DefaultJwtValidator", kafkaClasses+"BrokerJwtValidator"); err != nil {
 		return nil, err
 	}
+	if err := o.checkNoStrimziOptions(); err != nil {
+		return nil, err
+	}
 	keys, err := o.keySet()
 	if err != nil {
 		return nil, err

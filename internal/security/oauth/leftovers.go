@@ -1,0 +1,78 @@
+package oauth
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+const (
+	handlerKey       = "sasl.server.callback.handler.class"
+	unsecuredHandler = kafkaClasses + "internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
+	strimziPrefix    = "oauth."
+	strimziJWKS      = "oauth.jwks.endpoint.uri"
+)
+
+// checkUnsecured fails if the configuration shows that the listener was meant to verify tokens. The
+// unsecured validator is Kafka's default, so deleting the line of another handler selects it.
+func (o Options) checkUnsecured() error {
+	const remedy = "nothing would verify tokens, so any client could claim any user. Set " + jwksURL +
+		", or restore " + handlerKey + ". For unsigned tokens, "
+	for _, option := range slices.Sorted(maps.Keys(o.Module)) {
+		if !strings.HasPrefix(option, "unsecuredLogin") && !strings.HasPrefix(option, "unsecuredValidator") {
+			return fmt.Errorf("the JAAS option %.100s belongs to a handler that is not set: %sremove the option", option, remedy)
+		}
+	}
+	if o.Settings.String(handlerKey) == unsecuredHandler {
+		return nil
+	}
+	if name := o.signOfProvider(); name != "" {
+		return fmt.Errorf("%s is set, but %sset the handler to %s", name, remedy, unsecuredHandler)
+	}
+	return nil
+}
+
+// signOfProvider names a setting or a variable that only an identity provider's tokens need.
+func (o Options) signOfProvider() string {
+	for _, key := range []string{"sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.token.endpoint.url"} {
+		if o.Settings.String(key) != "" {
+			return key
+		}
+	}
+	if key := "sasl.oauthbearer.jwt.validator.class"; o.Settings.CheckClass(key, kafkaClasses+"DefaultJwtValidator") != nil {
+		return key
+	}
+	for _, option := range []string{strimziJWKS, "oauth.introspection.endpoint.uri", "oauth.valid.issuer.uri"} {
+		if _, ok := processOption(option); ok {
+			return option + " (in the environment or in KAFKA_OPTS)"
+		}
+	}
+	return ""
+}
+
+// checkNoStrimziOptions keeps Kafka's validator from ignoring a restriction that Strimzi's enforced.
+func (o Options) checkNoStrimziOptions() error {
+	for _, option := range slices.Sorted(maps.Keys(o.Module)) {
+		if strings.HasPrefix(option, strimziPrefix) {
+			return fmt.Errorf("the JAAS option %.100s belongs to Strimzi's validator, and would be ignored: "+
+				"remove it, or restore %s", option, handlerKey)
+		}
+	}
+	return nil
+}
+
+// processOption returns an option that Strimzi's library takes from outside the JAAS configuration:
+// from a system property, or from a variable such as OAUTH_JWKS_ENDPOINT_URI.
+func processOption(option string) (value string, ok bool) {
+	if value, ok = config.SystemProperty(option); ok {
+		return value, true
+	}
+	if value, ok = os.LookupEnv(strings.ToUpper(strings.ReplaceAll(option, ".", "_"))); ok {
+		return value, true
+	}
+	return os.LookupEnv(option)
+}
