@@ -40,7 +40,8 @@ func (q *Quorum) onStart() {
 			}
 		}
 		q.enterResigned(q.newResigned(successors), writeQuorumState)
-	case e.VotedFor(self) && q.isVoter():
+	case e.VotedFor(self) && e.LeaderID == NoNode && q.isVoter():
+		// A candidate that has lost must not stand again: the winner may have made it the only voter.
 		q.enterCandidate(e)
 	case e.LeaderID != NoNode && len(q.endpointsOf(e.LeaderID)) > 0:
 		q.enterFollower(e, q.endpointsOf(e.LeaderID))
