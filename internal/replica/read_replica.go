@@ -12,13 +12,19 @@ import (
 // RackAwareSelector is the only value of replica.selector.class that Kafka ships.
 const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// preferredReadReplica returns the follower to which a consumer is redirected (KIP-392), or
-// NoLeader (-1) if the consumer should keep reading from this broker. A consumer is redirected only
-// if the leader is in another rack. It is sent to an ISR member in its own rack that has the fetch
-// offset, and among several to the one with the highest log end offset. The caller holds mu for
-// reading.
+// preferredReadReplica returns the replica to which a consumer is redirected (KIP-392), or NoLeader (-1) if
+// the consumer should keep reading from this broker. A reader without a rack, such as a tool, always stays.
+//
+// The leader redirects only if it is in another rack. It chooses an ISR member in the consumer's rack that has
+// the fetch offset, and among several the one with the highest log end offset. The caller holds mu for reading.
 func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
-	if !p.m.cfg.RackAware || !p.isLeader() || f.isFollower() || f.onlyLeader() || f.Rack == "" {
+	if f.onlyLeader() || f.Rack == "" {
+		return NoLeader
+	}
+	if !p.isLeader() {
+		return p.leaderIfOutOfSync(f)
+	}
+	if !p.m.cfg.RackAware {
 		return NoLeader
 	}
 	cluster := p.m.img.Load().Cluster
@@ -45,6 +51,16 @@ func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
 		return NoLeader
 	}
 	return best.ID
+}
+
+// leaderIfOutOfSync sends a consumer back to the leader once this follower has left the ISR, because it may get no
+// more records. An error would not do: franz-go and older librdkafka then ask the same follower again. The caller
+// holds mu for reading.
+func (p *Partition) leaderIfOutOfSync(f *Fetch) int32 {
+	if f.ReplicaID == AnyReplicaReader || slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
+		return NoLeader
+	}
+	return p.state.Leader
 }
 
 func hasListener(b *image.Broker, listener string) bool {
