@@ -157,15 +157,16 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		Directory: c.Partition.Directory(m.cfg.NodeID),
 	}
 	p := m.topic(c.Topic.Name).partition(c.ID)
+	settings := m.cfg.Settings(img, c.Topic.Name)
 	var log Log
 	if p == nil {
 		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name, c.ID)}
 		p.state.PartitionEpoch, p.state.LeaderEpoch, p.state.Leader = -1, -1, NoLeader
-		p.loadSettings(m.cfg.Settings(img, p.Topic))
+		p.loadSettings(settings)
 		log = logs[p.Name()]
 	}
 	p.beforeState(img, s)
-	newEpoch := p.applyState(s, log)
+	newEpoch := p.applyState(s, settings.Int("min.insync.replicas"), log)
 	m.register(p)
 	p.logState(s, newEpoch)
 	m.startReplica(img, p, s, log != nil)

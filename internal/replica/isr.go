@@ -85,7 +85,7 @@ func (p *Partition) shrink(ids ...int32) (isProposed bool) {
 func (p *Partition) propose(c *isr.Change) {
 	request := ISRChange{
 		Partition: p.Name(), TopicID: p.ID, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch,
-		ISR: p.leader.Members(c, p.m.peers.BrokerEpoch()),
+		ISR: c.Members(p.m.peers.BrokerEpoch()),
 	}
 	p.m.peers.AlterISR(request, func(result ISRResult, err error) {
 		isAccepted := p.onProposalResult(c, result, err)

@@ -151,6 +151,8 @@ func TestLaggingFollowersLeaveTheISR(t *testing.T) {
 	}
 	p.expectHigh(t, 2) // the follower counts until the controller has said that it does not
 	asks.answer(1, 1, 2)
+	p.expectHigh(t, 2) // only the metadata says that it is not in the ELR
+	w.replay(change(1, -2, 1, 2))
 	p.expectHigh(t, 5)
 }
 

@@ -19,12 +19,16 @@ func (p *Partition) isLeader() bool { return p.leader != nil }
 
 // applyState makes the replica leader or follower, as the metadata says, and reports whether the
 // leader epoch is new. log is given on the first call only, and is nil if it could not be opened.
-func (p *Partition) applyState(s State, log Log) (newEpoch bool) {
+//
+// minISR is from the same metadata as s, and takes effect with it. Otherwise the leader could commit with a smaller
+// ISR by a minimum that has been raised, or with a leadership that has ended by one that has been lowered.
+func (p *Partition) applyState(s State, minISR int, log Log) (newEpoch bool) {
 	p.mu.Lock()
 	defer p.unlock()
 	if s.PartitionEpoch < p.state.PartitionEpoch { // an AlterPartition response has already brought a newer state
 		return false
 	}
+	p.minISR.Store(int32(minISR))
 	if log != nil {
 		p.log.set(log)
 	}

@@ -20,9 +20,10 @@ import (
 //
 //	cluster replicas=1,2,3 isr=1,2 min=2   four brokers; the first member of the ISR leads
 //	produce BROKER [acks=1]                one record
-//	consume BROKER                         from offset 0
+//	consume BROKER [rack]                  from offset 0, with or without client.rack
 //	fetch BROKER...                        one Fetch of each follower, and its response
 //	decide, respond                        the oldest AlterPartition arrives; its response arrives
+//	fail                                   the oldest AlterPartition gets an unexpected error instead
 //	publish BROKER...                      these brokers apply the latest metadata
 //	fence BROKER, unfence BROKER, wipe BROKER (a restart on an empty disk), prefer, reassign 1,2,4
 //	configure NAME=VALUE, elapse DURATION
@@ -53,7 +54,7 @@ type traceCluster struct {
 	sim        *sim.World
 	controller *onepartition.Controller
 	brokers    [5]*traceBroker
-	requests   []func() // on their way to the controller
+	requests   []func(failure error) // on their way to the controller
 	responses  []func()
 	produces   []*produced
 	shown      map[string]string
@@ -100,11 +101,14 @@ func (c *traceCluster) run(verb string, args []string) {
 		}
 		c.produces = append(c.produces, c.brokers[c.ids(args[0])[0]].produce(onepartition.Topic, acks, time.Hour, 1))
 	case "consume":
-		each(c.consume)
+		c.consume(c.ids(args[0])[0], strings.Join(args[1:], ""))
 	case "fetch":
 		each(c.fetch)
 	case "decide":
-		c.requests[0]()
+		c.requests[0](nil)
+		c.requests = c.requests[1:]
+	case "fail":
+		c.requests[0](kerr.UnknownServerError)
 		c.requests = c.requests[1:]
 	case "respond":
 		c.responses[0]()
@@ -164,8 +168,11 @@ func (c *traceCluster) propose(id int32, epoch int64, change ISRChange, done fun
 		members = append(members, m.ID)
 	}
 	c.printf("%d -> controller AlterPartition(isr=%v)", id, members)
-	c.requests = append(c.requests, func() {
-		d, err := c.controller.AlterPartition(id, epoch, request)
+	c.requests = append(c.requests, func(err error) {
+		var d onepartition.Decision
+		if err == nil {
+			d, err = c.controller.AlterPartition(id, epoch, request)
+		}
 		c.responses = append(c.responses, func() {
 			c.printf("controller -> %d %s", id, errorName(err))
 			done(ISRResult{LeaderEpoch: d.LeaderEpoch, PartitionEpoch: d.PartitionEpoch, ISR: d.Isr}, err)
@@ -185,9 +192,22 @@ func (c *traceCluster) partition(id int32) *Partition {
 	return p
 }
 
-func (c *traceCluster) consume(id int32) {
-	got := c.brokers[id].fetch(-1, 0, 0, part(onepartition.Topic, 0))
-	c.printf("%d -> consumer %s records=%d", id, errorName(kerr.FromCode(got.results[0].Err)), got.bytes[0]/len(records(1)))
+func (c *traceCluster) consume(id int32, rack string) {
+	f := c.brokers[id].NewFetch()
+	f.ReplicaID = -1
+	f.Version = 17
+	f.MaxBytes = 1 << 20
+	f.Rack = rack
+	f.Parts = append(f.Parts, part(onepartition.Topic, 0))
+	c.brokers[id].Fetch(f, func(f *Fetch) {
+		defer f.Release()
+		r := f.Results[0]
+		if r.PreferredReplica != NoLeader {
+			c.printf("%d -> consumer preferredReadReplica=%d", id, r.PreferredReplica)
+			return
+		}
+		c.printf("%d -> consumer %s records=%d", id, errorName(kerr.FromCode(r.Err)), r.Records.Len/len(records(1)))
+	})
 }
 
 // fetch is one round of a fetcher.

@@ -84,10 +84,14 @@ func (c *Controller) Partition() *registration.Partition {
 // Broker returns a broker's registration.
 func (c *Controller) Broker(id int32) *cluster.Broker { return c.cluster.Broker(id) }
 
+// MinISR returns the topic's min.insync.replicas.
+func (c *Controller) MinISR() int { return c.configs.MinISR(Topic) }
+
 // Configure changes a setting of the topic.
 func (c *Controller) Configure(name, value string) {
 	const topicResource = 2
-	c.replay(&metadata.ConfigRecord{ResourceType: topicResource, ResourceName: Topic, Name: name, Value: &value})
+	records := []metadata.Versioned{{Record: &metadata.ConfigRecord{ResourceType: topicResource, ResourceName: Topic, Name: name, Value: &value}}}
+	c.write(append(records, c.configs.ClearELRRecords(records)...))
 }
 
 // Fence ends a broker's session.
@@ -103,6 +107,17 @@ func (c *Controller) Unfence(id int32) {
 // Restart registers a broker's next incarnation after a crash. It is fenced.
 func (c *Controller) Restart(id int32) {
 	c.run(c.replication.RemovePreviousIncarnation(id, false /* cleanShutdown */, new(replication.Summary)))
+	c.register(id, c.Broker(id).Epoch+1)
+}
+
+// ShutDown starts a broker's controlled shutdown.
+func (c *Controller) ShutDown(id int32) {
+	c.run(c.cluster.EnterControlledShutdown(id), c.replication.RemoveFromISRs(id, new(replication.Summary)))
+}
+
+// RestartCleanly registers a broker's next incarnation after a clean shutdown. It is fenced.
+func (c *Controller) RestartCleanly(id int32) {
+	c.run(c.replication.RemovePreviousIncarnation(id, true /* cleanShutdown */, new(replication.Summary)))
 	c.register(id, c.Broker(id).Epoch+1)
 }
 
@@ -181,6 +196,8 @@ func (c *Controller) replay(record metadata.Record) {
 		err = c.replication.ReplayPartition(r)
 	case *metadata.PartitionChangeRecord:
 		err = c.replication.ReplayPartitionChange(r)
+	case *metadata.ClearElrRecord:
+		err = c.replication.ReplayClearELR(r)
 	default:
 		err = fmt.Errorf("a %T is not expected", r)
 	}

@@ -12,6 +12,9 @@ import (
 type Change struct {
 	ISR                         []int32
 	LeaderEpoch, PartitionEpoch int32
+	// followers has the broker epochs at the time of the proposal. What the leader knew then is not true of a
+	// later incarnation, so a change that is sent again keeps them.
+	followers []Member
 }
 
 // Member is a member of a proposed ISR, with its broker epoch. The controller does not check an Unknown one.
@@ -44,7 +47,9 @@ func (t *Tracker) MayJoin(id int32, in Input) bool {
 	hasCommittedRecords := f.LogEnd >= in.HighWatermark && f.LogEnd >= t.epochStart
 	// The election of a follower that was away during a deletion would undo it. The next response tells the follower.
 	missesDeletion := f.LogStart >= 0 && f.LogStart < min(t.deletedBelow, in.LogStart)
-	return hasCommittedRecords && !missesDeletion && f.isEligible(in)
+	// A high watermark that stands still says nothing about lag, because writes with acks=1 go on.
+	isBehind := t.isCommitSuspended(in) && !f.isLevel
+	return hasCommittedRecords && !missesDeletion && !isBehind && f.isEligible(in)
 }
 
 // isEligible reports whether the controller would accept the follower, as far as the leader can tell.
@@ -79,17 +84,20 @@ func (t *Tracker) propose(isr []int32) *Change {
 	defer t.checkInvariants()
 	t.require(t.pending == nil, "at most one change is pending")
 	t.pending = &Change{ISR: isr, LeaderEpoch: t.state.LeaderEpoch, PartitionEpoch: t.state.PartitionEpoch}
+	for i := range t.followers {
+		t.pending.followers = append(t.pending.followers, Member{t.followers[i].ID, t.followers[i].BrokerEpoch})
+	}
 	return t.pending
 }
 
-// Members returns the ISR of a change with the broker epochs to send: the leader's own, and that of each
-// follower's last fetch.
-func (t *Tracker) Members(c *Change, ownEpoch int64) []Member {
+// Members returns the change's ISR with the broker epochs to send: the leader's own, and that of each
+// follower's last fetch before the proposal.
+func (c *Change) Members(ownEpoch int64) []Member {
 	members := make([]Member, len(c.ISR))
 	for i, id := range c.ISR {
 		members[i] = Member{id, ownEpoch}
-		if f := t.Follower(id); f != nil {
-			members[i].Epoch = f.BrokerEpoch
+		if at := slices.IndexFunc(c.followers, func(m Member) bool { return m.ID == id }); at >= 0 {
+			members[i] = c.followers[at]
 		}
 	}
 	return members
@@ -144,6 +152,7 @@ func (t *Tracker) accept(r Result) Outcome {
 	t.state.ELR = without(slices.Concat(t.state.ELR, t.state.ISR), r.ISR)
 	t.state.ISR = r.ISR
 	t.state.PartitionEpoch = r.PartitionEpoch
+	t.isAheadOfMetadata = true
 	t.pending = nil
 	return outcome
 }

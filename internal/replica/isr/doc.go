@@ -19,6 +19,8 @@
 //  3. A proposal names the incarnation of each member that has fetched. The controller refuses it if one
 //     has restarted since, and so may have lost records (KIP-903).
 //  4. The high watermark stands still below min.insync.replicas, so the ELR misses no commit (KIP-966).
+//     It also does while a replica has left the ISR and the metadata has yet to show that, because the
+//     controller may have a higher minimum than the leader knows.
 //  5. A position counts only if the follower's log agrees with the leader's up to there. The caller checks
 //     that with package divergence (KIP-101). The position lapses once another broker may have led.
 //

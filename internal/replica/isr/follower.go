@@ -16,6 +16,7 @@ type Follower struct {
 
 	caughtUpAt time.Duration // when it last had the leader's whole log, or 0
 	target     target
+	isLevel    bool // its last fetch has reached the leader's log end, or a target that it got while catching up
 	holds      holds
 }
 
@@ -24,6 +25,8 @@ type Follower struct {
 type target struct {
 	offset int64
 	setAt  time.Duration
+	// isForJoining is set if the follower was outside the ISR at setAt. An earlier target is from before its absence.
+	isForJoining bool
 }
 
 // Session is a partition's entry in a follower's fetch session. The leader does not read a partition of
@@ -61,7 +64,8 @@ func (t *Tracker) OnFetch(fetch Fetch, in Input) (startMoved, endMoved bool) {
 	f := t.Follower(fetch.Follower)
 	startMoved = f.LogStart != fetch.LogStart
 	endMoved = f.LogEnd != fetch.Offset
-	f.updateLag(fetch, in.Now)
+	f.isLevel = fetch.Offset >= fetch.LeaderEnd || f.reachesJoiningTarget(fetch, in)
+	f.updateLag(fetch, target{offset: fetch.LeaderEnd, setAt: in.Now, isForJoining: !t.InISR(f.ID)})
 	f.BrokerEpoch = fetch.BrokerEpoch
 	f.LogStart = fetch.LogStart
 	f.LogEnd = fetch.Offset
@@ -71,13 +75,20 @@ func (t *Tracker) OnFetch(fetch Fetch, in Input) (startMoved, endMoved bool) {
 	return startMoved, endMoved
 }
 
-// updateLag notes whether a fetch has caught up, and sets the next target.
-func (f *Follower) updateLag(fetch Fetch, now time.Duration) {
+// reachesJoiningTarget reports whether a fetch has every record that the leader had at a recent fetch of the same
+// incarnation, outside the ISR.
+func (f *Follower) reachesJoiningTarget(fetch Fetch, in Input) bool {
+	isRecent := f.target.isForJoining && fetch.BrokerEpoch == f.BrokerEpoch && in.Now-f.target.setAt <= in.LagMax
+	return isRecent && fetch.Offset >= f.target.offset
+}
+
+// updateLag notes whether a fetch has caught up, and may replace the target by next.
+func (f *Follower) updateLag(fetch Fetch, next target) {
 	hasReachedTarget := fetch.Offset >= f.target.offset
 	f.caughtUpAt = f.LastCaughtUp()
 	switch {
 	case fetch.Offset >= fetch.LeaderEnd:
-		f.caughtUpAt = max(f.caughtUpAt, now)
+		f.caughtUpAt = max(f.caughtUpAt, next.setAt)
 	case hasReachedTarget:
 		f.caughtUpAt = max(f.caughtUpAt, f.target.setAt)
 	}
@@ -85,8 +96,8 @@ func (f *Follower) updateLag(fetch Fetch, now time.Duration) {
 	// the records up to it are in flight, and while the partition waits for its turn.
 	isInFlight := f.target.offset <= fetch.SentTo
 	awaitsTurn := fetch.Offset == f.LogEnd && fetch.LeaderEnd > f.target.offset
-	if hasReachedTarget || !isInFlight && !awaitsTurn {
-		f.target = target{fetch.LeaderEnd, now}
+	if hasReachedTarget || !isInFlight && !awaitsTurn || fetch.BrokerEpoch != f.BrokerEpoch && next.isForJoining {
+		f.target = next
 	}
 }
 

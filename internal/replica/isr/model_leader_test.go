@@ -67,7 +67,7 @@ var react = memoize(func(e event) (r reaction) {
 	if change != nil {
 		self := Member{t.state.Leader, e.brokers.Epoch(t.state.Leader)}
 		p := proposal{sender: self, leaderEpoch: change.LeaderEpoch, partitionEpoch: change.PartitionEpoch}
-		copy(p.members[:], t.Members(change, self.Epoch))
+		copy(p.members[:], change.Members(self.Epoch))
 		r.proposal = internProposal(p)
 	}
 	r.tracker = internTracker(t)
@@ -81,7 +81,8 @@ var trackers = map[string]*Tracker{}
 // internTracker first drops what matters only with a clock.
 func internTracker(t *Tracker) *Tracker {
 	for i := range t.followers {
-		t.followers[i].target = target{}
+		t.followers[i].target = target{isForJoining: true}
+		t.followers[i].isLevel = false
 		t.followers[i].holds = holds{}
 	}
 	fields := *t

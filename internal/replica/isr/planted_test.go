@@ -17,8 +17,8 @@ var planted = flag.Bool("planted", false, "build the package with each of plante
 var plantedBugs = []struct{ name, file, old, new string }{
 	{"truncation to the high watermark", "../divergence/divergence.go", "if follower.LatestEpoch() < 0 {", "if true {"},
 	{"no maximal ISR", "change.go", "return t.pending.ISR", "return t.state.ISR"},
-	{"no broker epoch", "change.go", "members[i].Epoch = f.BrokerEpoch", "members[i].Epoch = Unknown"},
-	{"commits below min ISR", "watermarks.go", "if len(t.state.ISR) < t.state.EffectiveMinISR(in.MinISR) {", "if false {"},
+	{"no broker epoch", "change.go", "members[i] = c.followers[at]", "members[i].Epoch = Unknown"},
+	{"commits below min ISR", "watermarks.go", "if t.isCommitSuspended(in) {", "if false {"},
 	{"joining before the epoch's start", "change.go", " && f.LogEnd >= t.epochStart", ""},
 	{"positions from before a missed epoch", "tracker.go", "s.LeaderEpoch > before.LeaderEpoch+1", "false"},
 }

@@ -45,6 +45,8 @@ type Tracker struct {
 	epochStart int64      // the leader's log end offset at the start of state.LeaderEpoch
 	followers  []Follower // the replicas other than the leader, sorted by id
 	pending    *Change    // awaits the controller's decision, or nil
+	// isAheadOfMetadata is set while state comes from the controller's response, and the metadata has yet to show it.
+	isAheadOfMetadata bool
 	// deletedBelow is the highest low watermark that a client may have been told. It does not follow the
 	// log start offset, which a follower might never reach while records are deleted all the time.
 	deletedBelow int64
@@ -60,6 +62,7 @@ func (t *Tracker) Apply(s State, in Input) {
 		t.followers = nil
 	}
 	t.state = s
+	t.isAheadOfMetadata = false
 	t.matchFollowersToReplicas()
 	if s.PartitionEpoch > before.PartitionEpoch {
 		t.pending = nil // the controller has either applied the change, or will reject it as outdated

@@ -5,7 +5,7 @@ import "slices"
 // HighWatermark returns the offset below which the records are committed: the smallest log end offset in
 // the maximal ISR, and at least Input.HighWatermark.
 func (t *Tracker) HighWatermark(in Input) int64 {
-	if len(t.state.ISR) < t.state.EffectiveMinISR(in.MinISR) {
+	if t.isCommitSuspended(in) {
 		return in.HighWatermark
 	}
 	offset := in.LogEnd
@@ -19,6 +19,15 @@ func (t *Tracker) HighWatermark(in Input) int64 {
 	}
 	t.checkCommit(offset)
 	return offset
+}
+
+// isCommitSuspended reports whether the high watermark must stand still, because the controller may count on an ELR.
+//
+// The controller fills the ELR by its own min.insync.replicas, and Input.MinISR is only as new as the metadata.
+// So after a response, the leader waits for the metadata to say whether the replicas that have left are in the ELR.
+func (t *Tracker) isCommitSuspended(in Input) bool {
+	isBelowMinISR := len(t.state.ISR) < t.state.EffectiveMinISR(in.MinISR)
+	return isBelowMinISR || t.isAheadOfMetadata && len(t.state.ELR) > 0
 }
 
 // isAwaited reports whether the high watermark waits for a follower. Besides the maximal ISR, it waits for a
