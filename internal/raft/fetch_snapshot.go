@@ -126,6 +126,10 @@ type snapshotDownload struct {
 // the follower already has that snapshot, it installs it at once. An error means that the leader's
 // response is invalid; a disk error stops the quorum instead.
 func (q *Quorum) startDownload(f *followerState, id SnapshotID) error {
+	if err := q.releaseIdleTail(id.EndOffset); err != nil {
+		q.fault(fmt.Errorf("lower the stored high watermark to offset %d: %w", id.EndOffset, err))
+		return nil
+	}
 	if floor := q.committedOffset(); id.EndOffset < floor {
 		return fmt.Errorf("snapshot %s ends below the high watermark %d", id, floor)
 	}

@@ -339,6 +339,10 @@ func (q *Quorum) truncateDiverged(end raftlog.OffsetAndEpoch) error {
 	if to >= q.raftLog.EndOffset() {
 		return fmt.Errorf("diverging epoch %d at offset %d leaves nothing to truncate", end.Epoch, end.Offset)
 	}
+	if err := q.releaseIdleTail(to); err != nil {
+		q.fault(fmt.Errorf("lower the stored high watermark to offset %d: %w", to, err))
+		return nil
+	}
 	if floor := q.committedOffset(); to < floor {
 		q.refuseTruncation(to, floor)
 		return nil

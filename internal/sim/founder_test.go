@@ -9,7 +9,7 @@ import (
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/format"
-	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // replaceVolume gives a stopped member empty directories, and formats them as its container would.
@@ -113,6 +113,29 @@ func TestAFounderWithItsOwnHistoryStops(t *testing.T) {
 	}
 }
 
+// A peer may register with the founder before it has found the other peer. That broker epoch belongs to another log.
+func TestOnlyAFounderWithItsOwnHistoryStops(t *testing.T) {
+	thorough.Only(t)
+	for seed := range uint64(30) {
+		r, founder, peers := newFoundedRun(t, seed)
+		for _, m := range r.Members {
+			r.Kill(m)
+		}
+		r.replaceVolume(founder, format.Options{Standalone: true})
+		r.start(founder)
+		for _, m := range peers {
+			r.Restart(m)
+		}
+		r.RunFor(30 * time.Second)
+		r.expect(founder.err != nil, "seed %d: the founder goes on", seed)
+		for _, m := range peers {
+			if m.err != nil || !m.running {
+				t.Errorf("seed %d: %s does not run: %v", seed, m.name, m.err)
+			}
+		}
+	}
+}
+
 // Without auto-join, the founder does not listen first. Its running peers still take it for their leader.
 func TestAFounderThatDidNotListenStops(t *testing.T) {
 	r, founder, _ := newFoundedRun(t, 1)
@@ -170,9 +193,5 @@ func TestAVoterKeepsCommittedMetadataAcrossRestarts(t *testing.T) {
 	}
 
 	// The operator gives the metadata up, as the error describes.
-	survivor.machine = survivor.machine.Restart()
-	survivor.machine.Do("move away", func() { r.must(survivor.machine.FS().Rename(raftlog.Dir(firstDir), "/saved")) })
-	r.RunFor(time.Millisecond)
-	r.Start(survivor)
-	r.await("the survivor's start", func() bool { return survivor.running })
+	r.moveMetadataLogAway(survivor)
 }
