@@ -55,10 +55,9 @@ type Deps struct {
 	Controller channel.Forwarder
 	// PeerDialer connects coordinators to other brokers.
 	PeerDialer rpc.Dialer
-	// MetadataOffset returns the offset of the last loaded metadata record. It is called from any
-	// goroutine.
-	MetadataOffset func() int64
-	Replicas       *replica.Manager
+	// LoadedImage returns the last image that the node has loaded. It is called from any goroutine.
+	LoadedImage func() *image.Image
+	Replicas    *replica.Manager
 	// ReplicaPublisher passes metadata changes on, usually to Replicas.
 	ReplicaPublisher ReplicaPublisher
 	// Coordinators is an empty Host, which New binds to the broker. It is passed in because the
@@ -134,7 +133,7 @@ func New(d Deps) *Broker {
 	b.lifecycle = lifecycle.New(lifecycle.Options{
 		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
 		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, OnRegistered: d.OnRegistered,
-		Channel: d.Lifecycle, MetadataOffset: d.MetadataOffset, Image: b.applied.Load, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
+		Channel: d.Lifecycle, LoadedImage: d.LoadedImage, Image: b.applied.Load, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
 	})
 	// A replica cannot be elected until the controller knows its directory, so the broker reports
 	// its directory assignments before it asks to be unfenced.

@@ -230,7 +230,7 @@ func newNode(t *testing.T) *testNode {
 		Env: n.node, Config: cfg, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", LogDirs: []uuid.UUID{{7, 1}},
 		Lifecycle: n.channel, Controller: n.channel,
 		Advertised:       []image.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 19092}, {Name: "EXT", Host: "127.0.0.1", Port: 19094}},
-		MetadataOffset:   func() int64 { return n.loader.Image().Provenance.Offset },
+		LoadedImage:      n.loader.Image,
 		ReplicaPublisher: n.told, Replicas: n.data, Coordinators: new(coordhost.Host), Groups: n.told,
 	})
 	return n

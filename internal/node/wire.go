@@ -20,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/replica/fetcher"
 	"github.com/ottla-io/ottla/internal/server"
@@ -41,7 +42,9 @@ func (n *Node) wire() {
 		n.quorum.Register(n.ctrl)
 	}
 	n.loader = image.NewLoader(n.env, n.quorum, image.LoaderOptions{OnFault: func(err error) {
-		n.onFault(fmt.Errorf("cannot apply the metadata log: %w", err))
+		n.onFault(fmt.Errorf("cannot apply the metadata log: %w. If the quorum has a leader without this node, move %s out of its "+
+			"log directory, and start this node again to fetch a new copy. If other nodes fail too, move nothing, and run the release that "+
+			"has written the log", err, raftlog.Dir(n.cfg.MetadataLogDir)))
 	}})
 	n.quorum.Register(n.loader)
 	// The authorizer is the first publisher, so that it sees each image before the broker does.
@@ -106,10 +109,10 @@ func (n *Node) wireBroker() {
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
 		LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertisedEndpoints(), OnRegistered: n.logEnds.SetBrokerEpoch,
-		Lifecycle:      suspicionRelay{n.exchangingClocks(heartbeats), n},
-		Controller:     forwarding,
-		PeerDialer:     n.brokerDialer(),
-		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
+		Lifecycle:   suspicionRelay{n.exchangingClocks(heartbeats), n},
+		Controller:  forwarding,
+		PeerDialer:  n.brokerDialer(),
+		LoadedImage: n.loader.Image,
 		ReplicaPublisher: &replicaPublisher{
 			Manager: n.replicas, logs: n.logs, cfg: n.cfg, logger: n.env.Logger(), onReplicasOpen: n.repairs.StartScrub,
 			reportCordoned: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) },

@@ -104,7 +104,7 @@ func (c *ControllerRegistration) pauseIfReplaced(other uuid.UUID) {
 		return
 	}
 	if c.registered {
-		c.env.Logger().Warn("Another process has registered with this controller's node.id; stop one of the two",
+		c.env.Logger().Warn("Another process has registered with this controller's node.id; stop the one that runs on a copied volume, or give it its own node.id",
 			"controller", c.id, "incarnation", other)
 	}
 	c.paused = true

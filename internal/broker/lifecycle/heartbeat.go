@@ -179,6 +179,11 @@ func (m *Manager) onHeartbeat(r *protocol.BrokerHeartbeatResponse) {
 			m.schedule(catchUpDelay)
 			return
 		}
+		if !m.hasLoadedRegistration() {
+			m.registered = false
+			m.schedule(m.heartbeatInterval)
+			return
+		}
 		m.env.Logger().Debug("Caught up with the metadata log", "broker", m.id)
 		m.setState(Recovery)
 		if m.onCaughtUp != nil {

@@ -11,6 +11,14 @@ import (
 // example is a clone that registered while this broker was frozen for longer than its session.
 var ErrReplaced = errors.New("another process is registered with this broker id")
 
+// hasLoadedRegistration reports whether the loaded metadata names this incarnation. A controller's word
+// that the broker has caught up does not prove that: it may have founded a second quorum, whose offsets
+// say nothing about this log.
+func (m *Manager) hasLoadedRegistration() bool {
+	registration := m.loadedImage().Cluster.Broker(m.id)
+	return registration != nil && registration.IncarnationID == m.incarnation
+}
+
 // CheckIncarnation fails if the image shows a later, unfenced incarnation of this broker. Images
 // name leaders by broker id, so applying such an image would give partitions two leaders.
 //

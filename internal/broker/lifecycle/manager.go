@@ -82,8 +82,8 @@ type Options struct {
 	// Channel leads to the active controller. Its requests should time out after
 	// broker.session.timeout.ms.
 	Channel channel.Sender
-	// MetadataOffset returns the offset of the last metadata record that the node has loaded.
-	MetadataOffset func() int64
+	// LoadedImage returns the last image that the node has loaded.
+	LoadedImage func() *image.Image
 	// Image returns the last image that the replicas have applied. A broker that has started thus
 	// leads the partitions that it got when it was unfenced.
 	Image func() *image.Image
@@ -97,18 +97,18 @@ type Options struct {
 // one request in flight, and the controller's responses drive the State. Its exported methods may
 // be called from any goroutine.
 type Manager struct {
-	env            env.Env
-	queue          env.Queue
-	channel        channel.Sender
-	metadataOffset func() int64
-	id             int32
-	clusterID      string
-	incarnation    uuid.UUID
-	previousEpoch  int64
-	rack           *string
-	endpoints      []image.Endpoint
-	logDirs        []uuid.UUID // sorted
-	cordonedDirs   []uuid.UUID // accessed only on the queue
+	env           env.Env
+	queue         env.Queue
+	channel       channel.Sender
+	loadedImage   func() *image.Image
+	id            int32
+	clusterID     string
+	incarnation   uuid.UUID
+	previousEpoch int64
+	rack          *string
+	endpoints     []image.Endpoint
+	logDirs       []uuid.UUID // sorted
+	cordonedDirs  []uuid.UUID // accessed only on the queue
 	// cordoningSupported reports whether the metadata.version supports cordoned directories.
 	cordoningSupported func() bool
 	features           []metadata.Feature // supported by this binary
@@ -159,7 +159,7 @@ func New(o Options) *Manager {
 		env: o.Env, queue: o.Env.NewQueue("broker-lifecycle"), channel: o.Channel,
 		id: id, clusterID: o.ClusterID, incarnation: o.IncarnationID, previousEpoch: -1, onRegistered: o.OnRegistered,
 		endpoints: o.Advertised, logDirs: slices.Clone(o.LogDirs), cordonedDirs: o.CordonedLogDirs,
-		metadataOffset: o.MetadataOffset, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
+		loadedImage: o.LoadedImage, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
 
 		failedDirsAcked:     map[uuid.UUID]bool{},
 		features:            metadata.Supported(o.Config.Bool("unstable.feature.versions.enable")),
@@ -190,6 +190,9 @@ func New(o Options) *Manager {
 func millis(c *config.Node, key string) time.Duration {
 	return time.Duration(c.Long(key)) * time.Millisecond
 }
+
+// metadataOffset returns the offset of the last metadata record that the node has loaded.
+func (m *Manager) metadataOffset() int64 { return m.loadedImage().Provenance.Offset }
 
 // HeartbeatSilence returns the time since the last successful heartbeat response.
 func (m *Manager) HeartbeatSilence() time.Duration {

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -114,9 +115,14 @@ func newLifecycleTest(t *testing.T) *lifecycleTest {
 	if len(errs) > 0 || err != nil {
 		t.Fatal(errs, err)
 	}
+	delta := image.NewDelta(image.Empty)
+	if err := delta.Replay(&metadata.RegisterBrokerRecord{BrokerId: cfg.NodeID}); err != nil {
+		t.Fatal(err)
+	}
+	loaded := delta.Apply(image.Provenance{})
 	lt.l = New(Options{
 		Env: n, Config: cfg, ClusterID: "c", Channel: s, LogDirs: []uuid.UUID{{2}, {1}},
-		MetadataOffset: func() int64 { return 0 }, Image: func() *image.Image { return image.Empty },
+		LoadedImage: func() *image.Image { return loaded }, Image: func() *image.Image { return image.Empty },
 	})
 	lt.l.unfencedInImage = func() bool { return true }
 	lt.l.SetPreviousEpoch(3)
