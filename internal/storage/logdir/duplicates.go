@@ -11,8 +11,8 @@ import (
 )
 
 // Two directories can hold a log of the same partition. This happens if one directory is offline
-// while the topic is recreated, or while the replica is reassigned away and back, so that a new log
-// is created in another directory. Only the metadata says which log is the right one. Loading
+// while the topic is recreated, or while the replica is reassigned away and back, or if it is left out
+// of log.dirs for a while, so that a new log is created in another directory. Only the metadata says which log is the right one. Loading
 // therefore keeps the second log in Manager.duplicates, and RenameStrays decides once the metadata
 // is known.
 
@@ -37,18 +37,40 @@ func (m *Manager) resolveDuplicates(
 			}
 			m.events.log(strayRenamed, tp, reason, "dir", path)
 			errs = append(errs, e.log.MoveTo(path))
+			if current != nil {
+				m.warnOfSecondLog(current.log, e.log)
+			}
 			continue
 		}
 		// The duplicate wins, and replaces the log that was registered first.
 		errs = append(errs, m.remove(tp, currentLog, layout.StrayDirSuffix, reasonDuplicate), m.add(e.log, e.dir, currentLog))
+		if current != nil {
+			m.warnOfSecondLog(e.log, current.log)
+		}
 	}
 	return errors.Join(errs...)
 }
 
-// supersedes reports whether e should be kept instead of other, a log of the same partition. The
-// log in the assigned directory wins. If neither is there, the log with the later leader epoch
-// wins, and then the longer one.
+// warnOfSecondLog logs both logs' offsets if the stray one has records of the same topic. Each partition gets
+// a line, because the operator must choose for each.
+func (m *Manager) warnOfSecondLog(served, stray *storage.Log) {
+	if served.HasOtherTopicID(stray) || stray.EndOffset() == stray.StartOffset() {
+		return
+	}
+	m.env.Logger().Warn("Two directories had a log of one partition; if no other broker has a replica, the stray log may be the only copy "+
+		"of its records. To serve it instead, shut the broker down, move servedDir out of its log directory, and rename strayDir to the partition's name",
+		"partition", served.TopicPartition(),
+		"servedDir", served.Dir(), "servedStartOffset", served.StartOffset(), "servedEndOffset", served.EndOffset(),
+		"strayDir", stray.Dir(), "strayStartOffset", stray.StartOffset(), "strayEndOffset", stray.EndOffset())
+}
+
+// supersedes reports whether e should be kept instead of other, a log of the same partition. A log
+// that has never had a record loses to one that has. Otherwise the log in the assigned directory
+// wins. If neither is there, the log with the later leader epoch wins, and then the longer one.
 func (e *entry) supersedes(other *entry, assigned uuid.UUID) bool {
+	if isUsed := e.log.EndOffset() > 0; isUsed != (other.log.EndOffset() > 0) {
+		return isUsed
+	}
 	if e.dir.ID == assigned || other.dir.ID == assigned {
 		return e.dir.ID == assigned
 	}
