@@ -58,7 +58,7 @@ var Kinds = []Description{
 	{
 		Kind:    DamagedJournal,
 		Summary: "A journal could not be replayed in full, so its directory's replicas may have lost acknowledged records",
-		Remedy:  "Start the other replicas and check the disk; remove the kept file once the replicas are in their ISRs",
+		Remedy:  "Start the other replicas and check the disk; keep the file until all its partitions are in sync with other brokers",
 	},
 	{
 		Kind:    RecopyingReplica,
@@ -142,8 +142,8 @@ var Kinds = []Description{
 	},
 	{
 		Kind: StrayLog, Routine: true,
-		Summary: "A log that the metadata does not assign to this broker takes up space",
-		Remedy:  "Remove its -stray directory if you do not need the records",
+		Summary: "A log that this broker no longer serves takes up space, and may be the last copy of its records",
+		Remedy:  "Remove its -stray directory only if its topic was deleted on purpose, or other brokers have its records",
 	},
 	{
 		Kind:    RemoteMetadataMissing,
@@ -153,7 +153,7 @@ var Kinds = []Description{
 	{
 		Kind:    RemoteStoreFailing,
 		Summary: "The broker's requests to the remote store fail, so uploads, remote reads or deletions wait",
-		Remedy:  "Check its network and credentials; if other brokers can use the store, shut it down to move its leaderships",
+		Remedy:  "Check its network and credentials; if other brokers can use the store and ottla cluster safe-to-stop agrees, shut it down to move its leaderships",
 	},
 	{
 		Kind:    BalancerPaused,

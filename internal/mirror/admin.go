@@ -444,7 +444,7 @@ func (m *mirror) checkDeletable(status clusterStatus) error {
 	for _, t := range sortedValues(m.topics) {
 		if t.Phase != mirrorledger.Promoted {
 			return invalid("topic %s still belongs to mirror %s; keep it with ottla mirror promote or failover, "+
-				"or pause the mirror and delete the topic", t.name, m.name)
+				"or, if the source still has its records, pause the mirror and delete the topic", t.name, m.name)
 		}
 		for _, p := range status.of(t) {
 			if p.State != mirrorapi.Promoted || len(p.Open) > 0 || p.IsAborting {

@@ -96,9 +96,9 @@ func (f *failback) readOrigins(name string) error {
 		return invalid("topic %s belongs to mirror %s here; leave it out with --exclude", name, other)
 	case !isMirrored || !at.IsPromoted || at.mirror.ClusterID != s.ClusterID || at.SourceID != local.ID.String():
 		return invalid("topic %s cannot fail back, because no mirror of the source has promoted it from the topic here, or that mirror has been deleted; "+
-			"delete the topic here, or leave it out with --exclude", name)
+			"leave it out with --exclude, or save the records that only this cluster has and delete the topic here", name)
 	case isTiered:
-		return invalid("topic %s is tiered here, and cannot fail back; delete it here, or leave it out with --exclude", name)
+		return invalid("topic %s is tiered here, and cannot fail back; leave it out with --exclude, or save the records that only this cluster has and delete the topic here", name)
 	case len(at.Partitions) < len(local.Partitions):
 		return invalid("topic %s has %d partitions here and %d at the source; add the others there", name, len(local.Partitions), len(at.Partitions))
 	}
@@ -108,7 +108,7 @@ func (f *failback) readOrigins(name string) error {
 			return invalid("%s has no leader at the source; try again", p.Name())
 		case p.Origin == nil:
 			return invalid("the source has not stored where %s was promoted, as happens for topics with many hundreds of partitions; "+
-				"delete the topic here, or leave it out with --exclude", p.Name())
+				"leave it out with --exclude, or save the records that only this cluster has and delete the topic here", p.Name())
 		}
 		f.origins[name] = append(f.origins[name], *p.Origin)
 	}
@@ -217,7 +217,7 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 		})
 	}
 	if entry.FirstEpoch = firstEpoch(highest); len(entry.Text()) > maxFailbackEntryBytes {
-		return invalid("topic %s has too many partitions to fail back; delete it here, or leave it out with --exclude", name)
+		return invalid("topic %s has too many partitions to fail back; leave it out with --exclude, or save the records that only this cluster has and delete the topic here", name)
 	}
 	change := mirrorledger.TopicChange{Name: name, Before: s.entries[mirrorledger.TopicKey(name)], After: entry, Settings: settings}
 	if len(at.Leaders) > len(local.Partitions) {

@@ -98,7 +98,7 @@ func (s *Service) creation(mirror string, def mirrorledger.Definition, name stri
 	}
 	switch {
 	case s.img.Topics.ByName(name) != nil:
-		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out with --exclude "+
+		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; leave it out with --exclude, or delete it if nobody needs its records here "+
 			"(if the source mirrors it from here, this would be a loop; if it has promoted it, run ottla mirror create with --failback)", name)
 	case at.Err != nil || len(at.Leaders) == 0:
 		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)

@@ -106,7 +106,7 @@ func (p *Partition) checkSpaceToStartOver(log Log, copyBytes int64) error {
 		return nil
 	}
 	return fmt.Errorf("its disk lacks the space for a second copy of %s; "+
-		"let the other copies finish, free space, or remove that directory while the broker is down", log.Dir())
+		"let the other copies finish, free space, or move that directory to a disk outside log.dirs while the broker is down", log.Dir())
 }
 
 // logForRepair returns the log that serves another replica's repair at offset. The caller holds mu.

@@ -80,7 +80,7 @@ func (h *storeHealth) update() {
 			detail := fmt.Sprintf("%s requests fail with the cause %s: %v", operation, causeOf(o.err), o.err)
 			if h.m.conditions.Raise(condition.RemoteStoreFailing, condition.Subject{}, detail) {
 				logger.Warn("This broker cannot use the remote store; check its network and credentials, "+
-					"and shut it down to move its leaderships if other brokers can", "reason", detail)
+					"and shut it down to move its leaderships if other brokers can and ottla cluster safe-to-stop agrees", "reason", detail)
 			}
 			return
 		}

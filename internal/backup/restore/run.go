@@ -246,7 +246,8 @@ func (r *run) unfinished(mirrors []mirrorapi.Mirror) (*archive.Checkpoint, error
 			err = errors.New("it reads another backup")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot continue the unfinished restore %s: %w; check --store, or delete its topics and run ottla mirror delete --mirror %s", m.Name, err, m.Name)
+			return nil, fmt.Errorf("cannot continue the unfinished restore %s: %w; check --store. If the backup is lost, its topics are the last copy: "+
+				"keep them with ottla mirror failover --mirror %s", m.Name, err, m.Name)
 		}
 		return c, nil
 	}
@@ -276,7 +277,7 @@ func (r *run) checkNames(mirrors []mirrorapi.Mirror) error {
 				"or delete its topics and run ottla mirror delete --mirror %s", t.Name, owner, owner)
 		default:
 			err := fmt.Errorf("topic %s exists in the cluster, and a restore overwrites nothing; use --rename %s=%s-restored, or leave it out with --exclude. "+
-				"If a client has created it automatically, stop that client and delete the topic", t.Name, t.StoredName, t.StoredName)
+				"If a client has created it automatically and it has no records, stop that client and delete the topic", t.Name, t.StoredName, t.StoredName)
 			if namesakes := r.history.restorable(func(name string) bool { return name == t.StoredName }); len(namesakes) > 1 {
 				return r.history.withChoices(err, namesakes)
 			}

@@ -71,6 +71,9 @@ func (c *comparison) accepting(kind mirrorapi.Kind) string {
 	return "use --accept " + string(kind)
 }
 
+// orGiveUp introduces a remedy that deletes records which the source may lack.
+const orGiveUp = ", or, if nobody needs the destination's records, "
+
 func (c *comparison) compareTopic(t *Topic) {
 	about := c.about(mirrorapi.KindTopics, t.Name, "")
 	exclude := "leave it out with " + c.command("alter") + " --exclude"
@@ -85,7 +88,7 @@ func (c *comparison) compareTopic(t *Topic) {
 		c.comparePromoted(t, copyAgain, exclude)
 	case t.State == Unrelated:
 		// Once the mirror is closed, clients of the destination and other mirrors create such topics.
-		about.add(!c.IsClosed, copyAgain+", or "+exclude, "topic %s exists in both clusters, and is not part of the mirror", t.Name)
+		about.add(!c.IsClosed, exclude+orGiveUp+copyAgain, "topic %s exists in both clusters, and is not part of the mirror", t.Name)
 	case c.IsClosed && t.State == Deleted:
 		about.block("copy it with ottla mirror create, or "+exclude, "topic %s was deleted at the destination after its promotion", t.Name)
 	case c.IsClosed:
@@ -125,7 +128,7 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 		about.block(keep+"; the destination may have the only copy", "%s", t.Lost)
 		return
 	case t.Lost != "":
-		about.block(keep+", or "+copyAgain, "%s", t.Lost)
+		about.block(keep+orGiveUp+copyAgain, "%s", t.Lost)
 		return
 	case t.Problem != "":
 		about.block("remove the cause, or "+keep, "%s", t.Problem)
@@ -136,7 +139,7 @@ func (c *comparison) compareCopy(t *Topic, copyAgain string) {
 	for i, p := range t.Destination {
 		switch {
 		case p.State == mirrorapi.Stopped:
-			about.block(keep+", or "+copyAgain, "%s has stopped: %s", p.Name(), p.Cause)
+			about.block(keep+orGiveUp+copyAgain, "%s has stopped: %s", p.Name(), p.Cause)
 		case c.Purpose == FailingOver:
 			c.predictFailover(p)
 		case c.Unread != "":

@@ -166,7 +166,7 @@ func (c *checker) checkTopFile(name string) {
 			return
 		}
 		if layout.IsKeptJournal(name) {
-			c.note(path, -1, "is a journal that could not be replayed in full; remove it once the replicas are in their ISRs")
+			c.note(path, -1, "is a journal that could not be replayed in full; keep it until all partitions here are in sync with other brokers")
 			return
 		}
 		c.note(path, -1, "is not a file that a broker uses")

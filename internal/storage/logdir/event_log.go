@@ -144,7 +144,7 @@ func (e *eventLog) write(kind eventKind, attrs []any) {
 	case logSetAside:
 		logger.Warn("Set a log aside to copy its partition again; it is deleted once the new copy is whole", attrs...)
 	case strayRenamed:
-		logger.Warn("Set aside a stray log; remove its *-stray directory to free the space", attrs...)
+		logger.Warn("Set aside a stray log; it may be the last copy of its records, so remove its *-stray directory only if nobody needs them", attrs...)
 	case moveStarted:
 		logger.Info("Started moving log to another directory", attrs...)
 	case moveFinished:

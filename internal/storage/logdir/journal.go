@@ -123,7 +123,7 @@ func (ld *directoryLoad) keepJournal(r journal.Report) error {
 		return fmt.Errorf("keep the journal: %w", err)
 	}
 	m.env.Logger().Error("Cannot replay the whole journal, so this directory's replicas may lack acknowledged records; "+
-		"start the other replicas, check the disk, then remove the file",
+		"start the other replicas and check the disk. Keep the file if a partition has no other replica",
 		"file", kept, "problem", r.Problem, "replayedEntries", r.Replayed)
 	m.opts.Conditions.Raise(condition.DamagedJournal, condition.Subject{Directory: d.Path}, kept+": "+r.Problem)
 	d.keptJournals = append(d.keptJournals, kept)

@@ -210,7 +210,7 @@ func (ld *directoryLoad) addFuture(l *storage.Log) error {
 	}
 	name := layout.MarkedDir(l.TopicPartition(), uuid.Draw(ld.m.env.Rand().Read), layout.StrayDirSuffix)
 	path := filepath.Join(ld.d.Path, name)
-	ld.m.env.Logger().Warn("Set aside a second future log; remove it to free its space",
+	ld.m.env.Logger().Warn("Set aside a second future log; remove it once the partition's current log is online and complete",
 		"partition", l.TopicPartition(), "dir", path)
 	return l.MoveTo(path)
 }

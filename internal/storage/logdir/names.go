@@ -39,7 +39,7 @@ func (m *Manager) checkName(dir *directory, tp storage.TopicPartition, topicID u
 	}
 	switch owner, err := checkpoint.ReadPartitionMetadata(m.fsys, path); {
 	case err != nil:
-		return fmt.Errorf("%w: %w; move %s away, and restart the broker", errNameTaken, err, path)
+		return fmt.Errorf("%w: %w; move %s out of its log directory, and restart the broker", errNameTaken, err, path)
 	case !owner.IsZero() && owner != topicID:
 		return fmt.Errorf("%w: %s has topic id %s, not %s; restart the broker, which sets it aside", errNameTaken, path, owner, topicID)
 	}

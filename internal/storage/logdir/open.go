@@ -231,8 +231,8 @@ func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 	}
 	m.mu.Unlock()
 	if other != nil {
-		err = fmt.Errorf("%w of %s in %s and %s, left by a crash during a move; remove one of them",
-			errDuplicate, l.TopicPartition(), filepath.Join(other.dir.Path, l.TopicPartition().String()), l.Dir())
+		err = fmt.Errorf("%w of %s in %s and %s, left by a crash during a move",
+			errDuplicate, l.TopicPartition(), other.log.Dir(), l.Dir())
 	}
 	if err != nil {
 		err = errors.Join(err, l.CloseFiles())

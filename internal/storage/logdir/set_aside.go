@@ -193,7 +193,7 @@ func (m *Manager) warnOfOrphanedSetAside() {
 		delete(orphans, setAsideKey{e.log.TopicID(), e.log.TopicPartition().Partition})
 	}
 	for _, l := range slices.SortedFunc(maps.Values(orphans), func(a, b setAsideLog) int { return strings.Compare(a.path, b.path) }) {
-		m.env.Logger().Warn("A log that was set aside has no successor; remove it to free its space", "dir", l.path)
+		m.env.Logger().Warn("A log that was set aside has no successor; remove it only if its topic was deleted on purpose, or other brokers have the partition in sync", "dir", l.path)
 	}
 }
 
