@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // Decompression memory is bounded per batch and per process. Most batches are streamed through a
@@ -16,7 +18,8 @@ const (
 	// smallBuffer is how much a Decompressor may hold without a large slot. It is above the
 	// zstd windows and lz4 blocks that clients use by default.
 	smallBuffer = 9 << 20
-	// memoryPerLargeSlot keeps the large buffers to an eighth of the memory.
+	// These keep the small and the large buffers to an eighth of the memory each.
+	memoryPerBatchSlot = 8 * smallBuffer
 	memoryPerLargeSlot = 8 * MaxBuffered
 	// maxHeaders keeps a record's headers within MaxBuffered. One takes 48 bytes in memory, and as few
 	// as 2 in a batch.
@@ -26,15 +29,22 @@ const (
 // A pooled Decompressor holds one of batchSlots while a batch is open, and largeSlot as well once it
 // needs more than smallBuffer. A holder of largeSlot waits for nothing, so no deadlock is possible.
 var (
-	batchSlots = newSlots(max(8, runtime.GOMAXPROCS(0)))
+	batchSlots = newSlots(8)
 	largeSlot  = newSlots(1)
 )
 
 // ErrTooLarge is the cause of an error about a batch that may be valid, but does not fit into MaxBuffered.
 var ErrTooLarge = fmt.Errorf("more than %d decompressed bytes would have to be held in memory", MaxBuffered)
 
-// SizeForMemory lets a process with so much memory hold more than one large batch at a time.
-func SizeForMemory(bytes int64) { largeSlot.growTo(int(bytes / memoryPerLargeSlot)) }
+// SizeForMemory lets a process with so much memory work on more batches at a time. A small container on a
+// large host has many cores and little memory, so the cores alone bound nothing.
+func SizeForMemory(bytes int64) {
+	largeSlot.growTo(int(bytes / memoryPerLargeSlot))
+	batchSlots.growTo(min(int(bytes/memoryPerBatchSlot), runtime.GOMAXPROCS(0)))
+	for _, pool := range zstdEncoders[zstd.SpeedFastest:] {
+		pool.sizeForMemory(bytes)
+	}
+}
 
 // reserve waits until d may hold n decompressed bytes.
 func (d *Decompressor) reserve(n int) error {

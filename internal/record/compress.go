@@ -3,7 +3,6 @@ package record
 import (
 	"bytes"
 	"fmt"
-	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -39,11 +38,7 @@ func Compress(dst, src []byte, codec Compression, level int) ([]byte, error) {
 var (
 	lz4Compressors     = sync.Pool{New: func() any { return new(lz4.Compressor) }}
 	lz4DeepCompressors = sync.Pool{New: func() any { return new(lz4.CompressorHC) }}
-	gzipCompressors    [11]sync.Pool                            // by level + 1: *gzip.Writer
-	zstdCompressors    [zstd.SpeedBestCompression + 1]sync.Pool // by level: *zstd.Encoder
-
-	// zstdSlots bounds the encoders in use, each of which takes megabytes. A holder waits for nothing.
-	zstdSlots = newSlots(max(2, runtime.GOMAXPROCS(0)))
+	gzipCompressors    [11]sync.Pool // by level + 1: *gzip.Writer
 )
 
 func gzipCompress(dst, src []byte, level int) ([]byte, error) {
@@ -73,22 +68,9 @@ func gzipCompress(dst, src []byte, level int) ([]byte, error) {
 
 // zstdCompress maps libzstd's levels to the nearest of the library's four.
 func zstdCompress(dst, src []byte, level int) ([]byte, error) {
-	l := zstd.EncoderLevelFromZstd(level)
-	pool := &zstdCompressors[l]
-	if unshared.Load() {
-		pool = new(sync.Pool)
-	} else {
-		zstdSlots.acquire()
-		defer zstdSlots.release()
+	dst, err := zstdEncoders[zstd.EncoderLevelFromZstd(level)].encode(dst, src)
+	if err != nil {
+		return dst, fmt.Errorf("zstd: %w", err)
 	}
-	e, _ := pool.Get().(*zstd.Encoder)
-	if e == nil {
-		var err error
-		e, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(l), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
-		if err != nil {
-			return dst, fmt.Errorf("zstd: %w", err)
-		}
-	}
-	defer pool.Put(e)
-	return e.EncodeAll(src, dst), nil
+	return dst, nil
 }
