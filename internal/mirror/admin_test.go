@@ -11,7 +11,7 @@ import (
 
 func TestLimitsOnPatterns(t *testing.T) {
 	for want, expression := range map[string]string{
-		"the limit is 5000":       strings.Repeat("(?:.?){999}", 10),
+		"the limit is 65536":      strings.Repeat("(?:.?){999}", 30),
 		"a pattern has more than": strings.Repeat("a", mirrorledger.MaxBytes+1),
 	} {
 		for field, spec := range map[string]mirrorapi.Spec{

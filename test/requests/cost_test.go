@@ -227,7 +227,7 @@ func TestCostlyPatternsAreRefused(t *testing.T) {
 	list := protocol.NewListTransactionsRequest()
 	list.TransactionalIdPattern = &costly
 	is(t, "ListTransactions", ask[*protocol.ListTransactionsResponse](n.dial(), 2, list).ErrorCode, kerr.InvalidRegularExpression.Code)
-	n.WaitFor(t, "instructions, and the limit is 5000")
+	n.WaitFor(t, "instructions, and the limit is 65536")
 	join := &consumerBeat{GroupId: "g", MemberId: "m", SubscribedTopicRegex: &costly, TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{}}
 	is(t, "a subscription", ask[*protocol.ConsumerGroupHeartbeatResponse](n.dial(), 1, join).ErrorCode, kerr.InvalidRegularExpression.Code)
 	const ofClientMetrics = 16

@@ -16,7 +16,7 @@ func newJoinRejections(e env.Env) *rpc.RejectionLog {
 		rpc.Mistake{Err: kerr.GroupIdNotFound, Remedy: "use the group's protocol, or another group.id"},
 		rpc.Mistake{Err: kerr.UnsupportedVersion, Remedy: "enable the group protocol on the cluster, or use the classic one"},
 		rpc.Mistake{Err: kerr.UnsupportedAssignor, Remedy: "name an assignor of the brokers in group.remote.assignor"},
-		rpc.Mistake{Err: kerr.InvalidRegularExpression, Remedy: "subscribe with a pattern in RE2 syntax"},
+		rpc.Mistake{Err: kerr.InvalidRegularExpression, Remedy: "change the pattern as the error describes"},
 		rpc.Mistake{Err: kerr.UnreleasedInstanceId, Remedy: "a restarted member can join once its previous session has expired; if two members are running, give each its own group.instance.id"},
 		rpc.Mistake{Err: kerr.StreamsInvalidTopology, Remedy: "fix the application's topology"},
 	)

@@ -8,12 +8,9 @@ import (
 )
 
 const (
-	// MaxSize bounds the instructions of a compiled expression. A match can run each of them for each
-	// character of a name.
-	MaxSize = 5000
-	// Few instructions of a literal run at a time, so this many of its characters count as one. That
-	// leaves room for a list of a thousand names.
-	literalRunesPerInstruction = 16
+	// MaxSize bounds the instructions of a compiled expression, and so the compiler's memory to about 20 MiB.
+	// It is twice the longest string of a request, so only counted repetitions can exceed it.
+	MaxSize = 1 << 16
 	// maxWideClasses bounds the classes that cost kilobytes or milliseconds just to parse.
 	maxWideClasses = 100
 )
@@ -36,7 +33,8 @@ func Size(expression string) (int, error) {
 	}
 	n := instructions(tree)
 	if n > MaxSize {
-		return 0, fmt.Errorf("%w: it compiles to about %d instructions, and the limit is %d", ErrTooLarge, n, MaxSize)
+		return 0, fmt.Errorf("%w: it compiles to about %d instructions, and the limit is %d; write + or * in place of counted repetitions",
+			ErrTooLarge, n, MaxSize)
 	}
 	return n, nil
 }
@@ -44,7 +42,7 @@ func Size(expression string) (int, error) {
 // instructions cannot overflow, because the parser limits nested repetitions to 1,000 in all.
 func instructions(re *syntax.Regexp) int {
 	if re.Op == syntax.OpLiteral {
-		return 1 + len(re.Rune)/literalRunesPerInstruction
+		return len(re.Rune)
 	}
 	n := 1
 	if re.Op == syntax.OpConcat {

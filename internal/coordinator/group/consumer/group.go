@@ -66,7 +66,7 @@ func Validate(req *request, c membership.Cluster) error {
 		return coordinator.Errorf(kerr.UnsupportedAssignor, "Assignor %s is not one of %s.", *req.ServerAssignor, strings.Join(configuredAssignors(c), ", "))
 	case req.SubscribedTopicRegex != nil && req.MemberEpoch >= 0:
 		if _, err := coordinator.CompilePattern(*req.SubscribedTopicRegex); err != nil {
-			return coordinator.Errorf(kerr.InvalidRegularExpression, "The subscription's pattern does not compile as RE2: %v.", err)
+			return coordinator.Errorf(kerr.InvalidRegularExpression, "The subscription's pattern is no usable RE2 expression: %v.", err)
 		}
 	}
 	return nil
