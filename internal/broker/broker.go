@@ -103,8 +103,7 @@ type Broker struct {
 	newLeaders  newLeaders
 	mistakes    mistakes
 
-	heldResponses    heldResponses
-	warnQuorumDenied sync.Once
+	heldResponses heldResponses
 
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms

@@ -24,7 +24,8 @@ func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 			resp = ErrorResponse(req, kerr.UnknownServerError)
 		case err != nil:
 			resp = ErrorResponse(req, kerr.RequestTimedOut)
-		case req.APIKey() != protocol.KeyDescribeQuorum: // which says nothing about the metadata
+		case !asksForChange(req):
+		case highWatermark >= 0 || mayHaveChanged(resp):
 			b.relayWhenApplied(highWatermark, func() { respond(resp) })
 			return
 		}
@@ -33,8 +34,11 @@ func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 }
 
 // relayWhenApplied calls relay once the broker has applied all that the controller had committed
-// when it responded, or after maxMetadataWait. The client's next request thus sees its change. Errors
-// wait too: after TOPIC_ALREADY_EXISTS, a client expects to find the topic.
+// when it responded, or after maxMetadataWait. The client's next request thus sees its change.
+//
+// Under an Ottla controller, a refused change waits too: after TOPIC_ALREADY_EXISTS, a client expects to find
+// the topic. Kafka's controllers report no highWatermark, and can take half a second to pass it on. There, only
+// an accepted change waits, and only if DescribeQuorum tells for what.
 func (b *Broker) relayWhenApplied(highWatermark int64, relay func()) {
 	held := b.heldResponses.hold(relay)
 	if highWatermark >= 0 {
@@ -42,14 +46,9 @@ func (b *Broker) relayWhenApplied(highWatermark int64, relay func()) {
 		return
 	}
 	b.MetadataHighWatermark(func(highWatermark int64, err error) {
-		switch {
-		case err == nil:
-			b.heldResponses.releaseAt(held, highWatermark)
-		case errors.Is(err, kerr.ClusterAuthorizationFailed):
-			b.warnQuorumDenied.Do(func() {
-				b.env.Logger().Warn("Forwarded requests are slow because the controller denies DescribeQuorum; give this broker Describe on the cluster",
-					"delay", maxMetadataWait)
-			})
+		if err != nil {
+			highWatermark = 0
 		}
+		b.heldResponses.releaseAt(held, highWatermark)
 	})
 }
