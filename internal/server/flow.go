@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/limits/quota"
@@ -11,10 +12,6 @@ import (
 // docs/design/backpressure.md has the queues before and after this one.
 
 const (
-	// maxProducesInFlight replaces MaxInFlight for Produce. Behind a slow follower, a write waits for
-	// that many requests of every other producer. An idempotent producer sends up to five, which
-	// should not pause its connection.
-	maxProducesInFlight = 6
 	// A connection may have as many bytes in progress as got a response in the last one to two
 	// windowPeriods, and at least minWindowBytes.
 	windowPeriod   = 250 * time.Millisecond
@@ -28,7 +25,7 @@ const (
 func (s *Server) maxCallsWith(key int16) int {
 	switch key {
 	case protocol.KeyProduce:
-		return min(maxProducesInFlight, s.opts.MaxInFlight)
+		return min(cmp.Or(s.opts.MaxProducesInFlight, s.opts.MaxInFlight), s.opts.MaxInFlight)
 	case protocol.KeyOffsetFetch, protocol.KeyListGroups, protocol.KeyDescribeGroups, protocol.KeyConsumerGroupDescribe,
 		protocol.KeyShareGroupDescribe, protocol.KeyStreamsGroupDescribe, protocol.KeyDescribeShareGroupOffsets,
 		protocol.KeyListTransactions, protocol.KeyDescribeTransactions:

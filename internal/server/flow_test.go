@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
@@ -19,6 +20,7 @@ type slowLog struct {
 	took            time.Duration
 	hasSlowFollower bool
 	appended        []int64
+	maxProduces     int
 }
 
 func (l *slowLog) produce(ctx *rpc.Context, _ *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
@@ -62,7 +64,7 @@ func TestWhenAConnectionReadsItsProduceRequests(t *testing.T) {
 		"behind a slow request": {2 * time.Second, false, 1000, []int64{0, 1500, 1500, 1500}, []int64{0, 1500, 3500, 5500}},
 	} {
 		w := sim.NewWorld(1, sim.Options{Network: sim.NetworkFaults{MinLatency: time.Microsecond, MaxLatency: time.Microsecond}})
-		log := &slowLog{world: w, node: w.NewNode("n"), took: c.took, hasSlowFollower: c.hasSlowFollower}
+		log := &slowLog{world: w, node: w.NewNode("n"), took: c.took, hasSlowFollower: c.hasSlowFollower, maxProduces: 6}
 		p := &timedProducer{node: w.NewNode("producer"), requestBytes: c.requestBytes, sent: c.sent}
 		p.node.Net().Dial(log.serve(t), env.DialOptions{}, p)
 		w.RunFor(10 * time.Second)
@@ -72,11 +74,30 @@ func TestWhenAConnectionReadsItsProduceRequests(t *testing.T) {
 	}
 }
 
+func TestTheSettingLimitsTheProduceRequestsInProgress(t *testing.T) {
+	for setting, want := range map[string]int{"": 6, "ottla.max.in.flight.produce.requests=1": 1, "ottla.max.in.flight.produce.requests=32": 32} {
+		entries, _ := config.ParseProperties("server.properties", []byte("process.roles=broker\nnode.id=1\n"+
+			"controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=c:9093\n"+setting))
+		cfg, err := config.New(entries)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := sim.NewWorld(1, sim.Options{})
+		log := &slowLog{world: w, node: w.NewNode("n"), took: time.Hour, maxProduces: OptionsFrom(cfg).MaxProducesInFlight}
+		p := &timedProducer{node: w.NewNode("producer"), requestBytes: 1000, sent: make([]int64, 40)}
+		p.node.Net().Dial(log.serve(t), env.DialOptions{}, p)
+		w.RunFor(500 * time.Millisecond)
+		if len(log.appended) != want {
+			t.Errorf("%q: %d requests are in progress, want %d", setting, len(log.appended), want)
+		}
+	}
+}
+
 func (l *slowLog) serve(t *testing.T) (addr string) {
 	t.Helper()
 	s := New(l.node, Options{
 		KRaftVersion: func() int16 { return 1 }, Image: func() *image.Image { return image.Empty },
-		MaxRequest: megabyte, MaxInFlight: 32, MaxInFlightBytes: 8 * megabyte,
+		MaxRequest: megabyte, MaxInFlight: 32, MaxProducesInFlight: l.maxProduces, MaxInFlightBytes: 8 * megabyte,
 	})
 	addr, err := s.Listen("PLAINTEXT", "n:9092", OnBroker)
 	if err != nil {

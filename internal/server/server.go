@@ -42,8 +42,11 @@ type Options struct {
 
 	// The server stops reading a connection while it has MaxInFlight unanswered requests, or
 	// unanswered requests of MaxInFlightBytes in total. With Produce requests it stops earlier; see flow.go.
-	MaxInFlight      int
-	MaxInFlightBytes int
+	MaxInFlight int
+	// MaxProducesInFlight, if positive, replaces MaxInFlight for Produce. Behind a slow follower, a write waits
+	// for that many requests of every other producer. An idempotent producer sends up to five.
+	MaxProducesInFlight int
+	MaxInFlightBytes    int
 
 	// ClusterID and NodeID are compared with those that a client expects (KIP-1242).
 	ClusterID string
@@ -61,6 +64,7 @@ func OptionsFrom(n *config.Node) Options {
 		MaxRequest: n.Int("socket.request.max.bytes"),
 		SendBuffer: n.SocketBuffer("socket.send.buffer.bytes"), ReceiveBuffer: n.SocketBuffer("socket.receive.buffer.bytes"),
 		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID, Settings: n,
+		MaxProducesInFlight: n.Int("ottla.max.in.flight.produce.requests"),
 	}
 	if _, given := n.Given("socket.listen.backlog.size"); given {
 		o.Backlog = n.Int("socket.listen.backlog.size")

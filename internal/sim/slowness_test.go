@@ -382,7 +382,7 @@ func (p slownessPlan) reachableRate(rate int) float64 {
 	if rate == 0 || p.bottleneck == clientQuota {
 		return float64(rate)
 	}
-	const readAhead = 6 // the leader's maxProducesInFlight
+	const readAhead = 6 // the default of ottla.max.in.flight.produce.requests
 	inFlight, roundTrips := float64(p.producers*min(p.producer.maxInFlight(), readAhead)*p.producer.batchBytes), 2*p.delay
 	if !p.streaming {
 		roundTrips *= 3
