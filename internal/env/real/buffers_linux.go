@@ -120,10 +120,30 @@ func (b *socketBuffers) fit(d env.Direction, allowed int64) (bytes int64, limite
 func (b *socketBuffers) limitReceive(bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.automatic[env.Receive] && bytes != b.slowed {
+	if !b.automatic[env.Receive] {
+		return
+	}
+	if bytes > 0 {
+		bytes = max(bytes, b.promised())
+	}
+	if bytes != b.slowed {
 		b.slowed = bytes
 		b.resize(env.Receive, min(cmp.Or(b.slowed, math.MaxInt32), cmp.Or(b.budgeted, math.MaxInt32)))
 	}
+}
+
+// promised returns the size below which the receive buffer would drop what the peer may still send. TCP cannot
+// take an advertised window back, and each drop doubles the peer's pause. So a buffer with unread bytes keeps
+// room for its window, and shrinks freely once that has closed. Kernels before 6.2 report no window.
+func (b *socketBuffers) promised() (bytes int64) {
+	b.control(func(fd int) {
+		memory := memoryInfo(fd)
+		unread, size := int64(memory[unix.SK_MEMINFO_RMEM_ALLOC]), int64(memory[unix.SK_MEMINFO_RCVBUF])
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && unread > 0 && info.Rcv_wnd > 0 {
+			bytes = min(unread+2*int64(info.Rcv_wnd), size) // a byte takes up to two in the buffer
+		}
+	})
+	return bytes
 }
 
 // unread returns the bytes in the receive buffer.

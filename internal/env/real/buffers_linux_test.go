@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -136,5 +138,42 @@ func TestTheSmallerOfTheTwoLimitsOfAReceiveBufferApplies(t *testing.T) {
 		if size := int64(socketOption(t, k, unix.SO_RCVBUF)); size != step.want || limited != (step.budgeted < initial) {
 			t.Errorf("step %d: the buffer has %d bytes, want %d; limited by the budget: %t", i, size, step.want, limited)
 		}
+	}
+}
+
+func TestAReceiveBufferShrinksOnlyOnceItsWindowHasClosed(t *testing.T) {
+	client, k := acceptedPair(t, env.ListenOptions{})
+	window := func() (bytes uint32) {
+		k.buffers.control(func(fd int) {
+			if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				bytes = info.Rcv_wnd
+			}
+		})
+		return bytes
+	}
+	if window() == 0 {
+		t.Skip("this kernel does not report the receive window")
+	}
+	until := func(what string, condition func() bool) {
+		for deadline := time.Now().Add(time.Minute); !condition(); runtime.Gosched() {
+			if time.Now().After(deadline) {
+				t.Fatalf("timed out waiting for %s", what)
+			}
+		}
+	}
+	const limit = 16 << 10
+	if _, err := client.Write(make([]byte, 2*limit)); err != nil {
+		t.Fatal(err)
+	}
+	until("the bytes", func() bool { return k.buffers.unread() == 2*limit })
+	k.LimitReceiveBuffer(limit)
+	if size := socketOption(t, k, unix.SO_RCVBUF); size < 2*limit+int(window()) {
+		t.Fatalf("a buffer of %d bytes has %d unread ones and a window of %d", size, 2*limit, window())
+	}
+	go client.Write(make([]byte, 1<<20)) //nolint:errcheck // it ends with the connection
+	until("a closed window", func() bool { return window() == 0 })
+	k.LimitReceiveBuffer(limit)
+	if size := socketOption(t, k, unix.SO_RCVBUF); size != limit {
+		t.Errorf("the full buffer has a size of %d, want %d", size, limit)
 	}
 }
