@@ -214,7 +214,13 @@ func TestTieredSegmentsWithoutEpochsAreUploaded(t *testing.T) {
 		restart(layout.LeaderEpochFile, r.Brokers()...)
 		r.fill(8, 15)
 		r.expect(r.log(r.leading()).EpochAt(0) < 0, "the first message has an epoch")
+		unknown := r.replicaThat(false) // while it is down, it may be Kafka
+		r.must(r.Shutdown(unknown))
 		r.alter("remote.storage.enable=true")
+		r.RunFor(10 * time.Second)
+		r.expect(r.log(r.leading()).Copied() == 0, "offsets below %d are uploaded", r.log(r.leading()).Copied())
+		r.Restart(unknown)
+		r.await("the replicas are in sync", func() bool { return r.allRunning() && r.allInSync() })
 		r.settle()
 		restart("", r.replicaThat(false))
 		r.settle()

@@ -61,7 +61,7 @@ func (p *partition) copyNext(done func(error)) {
 		return
 	}
 	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
-	p.announce(u, func(err error) {
+	p.announce(log, u, func(err error) {
 		if err != nil {
 			done(err)
 			return
@@ -118,12 +118,18 @@ func (p *partition) uploadOf(s *storage.Sealed, leaderEpoch int32, lineage catal
 }
 
 // announce commits COPY_SEGMENT_STARTED, so that no object exists that the metadata does not name.
-func (p *partition) announce(u *upload, done func(error)) {
+func (p *partition) announce(log *storage.Log, u *upload, done func(error)) {
 	switch {
 	case len(u.Epochs) == 0:
 		done(fmt.Errorf("the segment at offset %d has no leader epoch; uploads resume when the records below offset %d are deleted", u.Base, u.Next))
 	case p.catalog().Segment(u.ID) == nil:
-		p.shard.Append(u.StartRecord, done)
+		p.checkOldFormat(log, u, func(err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			p.shard.Append(u.StartRecord, done)
+		})
 	default:
 		done(nil)
 	}

@@ -32,6 +32,8 @@ type Host interface {
 	metalog.Cluster
 	// Replica returns nil if the broker has no replica of the partition.
 	Replica(catalog.PartitionID) Replica
+	// RunsOttla asks another broker.
+	RunsOttla(broker int32, done func(bool, error))
 	// MetadataHighWatermark asks the active controller for the high watermark of the cluster's metadata log.
 	MetadataHighWatermark(done func(int64, error))
 }

@@ -114,6 +114,11 @@ func (h *Host) Send(broker int32, req protocol.Request, version int16, done func
 	})
 }
 
+// RunsOttla asks a broker, whose connection lists the private APIs if it does.
+func (h *Host) RunsOttla(broker int32, done func(bool, error)) {
+	h.Send(broker, protocol.NewApiVersionsRequest(), 0, func(_ protocol.Response, err error) { done(h.MayPipeline(broker), err) })
+}
+
 // MayPipeline implements txn.Cluster. Kafka starts a request only after its response to the previous one, so
 // several small requests would take longer there than one large one.
 func (h *Host) MayPipeline(broker int32) bool {
