@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -198,4 +199,20 @@ func TestTotalsFollowATransactionToItsExpiry(t *testing.T) {
 	r.expect(totals(), "1 ids, 0 open, 201 bytes")
 	r.world.RunFor(2 * time.Hour)
 	r.expect(totals(), "0 ids, 0 open, 0 bytes")
+}
+
+// A later release has committed the transaction. Its earlier state would time out, and be aborted.
+func TestAnIDWithAValueOfAnUnknownVersionIsForgotten(t *testing.T) {
+	r := newRig(t, 0, 1000_000)
+	key := coordinator.EncodeKey(&protocol.TransactionLogKey{TransactionalId: "x"})
+	r.svc.runtime.Do(0, "replay", func(s *shard) {
+		if err := s.Replay(0, -1, -1, key, []byte{0, 99, 1, 2, 3}); err != nil {
+			t.Error(err)
+		}
+	}, func(err error) { t.Error(err) })
+	r.world.RunFor(time.Hour)
+	if len(r.markers) > 0 {
+		t.Errorf("the coordinator has written %v", r.markers)
+	}
+	r.expect(r.init(Producer{-1, -1}), "Empty {8 0}")
 }

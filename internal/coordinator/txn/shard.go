@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
 // shard is the transactional ids of one partition. Its methods run on the partition's queue.
@@ -56,6 +57,12 @@ func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
 		return nil
 	}
 	t, err := decodeTransaction(value)
+	if errors.Is(err, wire.ErrUnsupportedVersion) { // the id's older state could abort a transaction that has committed
+		s.rt.Logger().Warn("Forgot a transactional id whose state a later release has written; its producer must start again, "+
+			"and ottla transactions find-hanging shows what it has left open", "transactionalId", id, "error", err)
+		delete(s.transactions, id)
+		return nil
+	}
 	s.transactions[id] = t
 	s.bytes += sizeOf(id, t)
 	if t.status == ongoing || t.status.ending() {
