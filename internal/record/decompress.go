@@ -157,14 +157,14 @@ func (d *Decompressor) Decompress(dst, src []byte, codec Compression) ([]byte, e
 }
 
 // Decompressed returns what src decompresses to, in memory of its own. It measures a large result
-// first, so that it allocates once, and fails with ErrTooLarge before it has allocated much.
-func Decompressed(src []byte, codec Compression) ([]byte, error) {
+// first, so that it allocates once, and fails with ErrTooLarge above maxBytes before it has allocated much.
+func Decompressed(src []byte, codec Compression, maxBytes int64) ([]byte, error) {
 	d := GetDecompressor()
 	defer d.Release()
 	d.open(codec, src)
 	d.window = d.window[:0]
 	var err error
-	for err == nil && d.produced <= MaxBuffered {
+	for err == nil && d.produced <= maxBytes {
 		if len(d.window) > smallBuffer {
 			d.window = d.window[:0]
 		}
@@ -178,7 +178,17 @@ func Decompressed(src []byte, codec Compression) ([]byte, error) {
 	case d.produced == int64(len(d.window)):
 		return bytes.Clone(d.window), nil
 	}
-	return d.Decompress(make([]byte, 0, d.produced+streamChunk), src, codec)
+	out := make([]byte, 0, d.produced)
+	d.open(codec, src)
+	for {
+		d.window, err = d.fill(d.window[:0])
+		out = append(out, d.window...)
+		if errors.Is(err, io.EOF) {
+			return out, nil
+		} else if err != nil {
+			return nil, err
+		}
+	}
 }
 
 // readAll appends the rest of the open batch to dst.

@@ -61,7 +61,7 @@ func TestNoReaderHoldsAnOversizedRecord(t *testing.T) {
 			return !it.Next(new(Record)) && errors.Is(it.Err(), ErrTooLarge)
 		},
 		"Decompressed": func() bool {
-			_, err := Decompressed(batch.Payload(), Zstd)
+			_, err := Decompressed(batch.Payload(), Zstd, MaxBuffered)
 			return errors.Is(err, ErrTooLarge)
 		},
 		"Fingerprints": func() bool { return batch.Fingerprints(nil).Next(new(Fingerprint)) },

@@ -70,6 +70,19 @@ func TestToolsGoOnBesideHugeRecords(t *testing.T) {
 	}
 }
 
+func TestTheConsoleConsumerReadsAHugeRecordWithItsFlag(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	onlyOurs(t)
+	n := start(t)
+	n.create("t", 1)
+	is(t, "error of Produce", n.produce("t", 0, hugeBatch(t, 129)).ErrorCode, 0)
+	out, err := exec.CommandContext(t.Context(), servertest.Binary(t), "console-consumer", "--bootstrap-server", n.Bootstrap, "--topic", "t",
+		"--from-beginning", "--max-messages", "1", "--timeout-ms", "30000", "--max-decompressed-bytes", "200000000").Output()
+	is(t, "error of the consumer", err, nil)
+	is(t, "bytes of the line", len(out), 129<<20+1)
+}
+
 func TestAShareConsumerDiscardsNothingBehindAHugeRecord(t *testing.T) {
 	t.Parallel()
 	n := startWithShareGroup(t, nil)

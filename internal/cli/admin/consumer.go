@@ -42,7 +42,7 @@ func balancers(classes string) (list []kgo.GroupBalancer) {
 
 func (s *Settings) consumerOptions() []kgo.Opt {
 	opts := []kgo.Opt{
-		kgo.WithDecompressor(batchDecompressor{}),
+		kgo.WithDecompressor(s.decompressor),
 		kgo.Rack(s.String("client.rack")),
 		kgo.BrokerMaxReadBytes(maxFrameBytes), // a response has at least one batch, however large
 		kgo.FetchMaxBytes(int32(min(s.Long("fetch.max.bytes"), maxFrameBytes))),

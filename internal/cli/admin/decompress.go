@@ -1,37 +1,73 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
 // batchDecompressor gives the tools' consumers a broker's limit for one batch. It also reads the LZ4
 // frames of Kafka 0.8 and 0.9, as Kafka's own consumer does.
-type batchDecompressor struct{}
+type batchDecompressor struct {
+	maxBytes int64 // 0 for the default
+}
 
-func (batchDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+func (d batchDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if codec == kgo.CodecLz4 {
 		src = record.StandardLZ4(src)
 	}
-	out, err := record.Decompressed(src, record.Compression(codec))
+	out, err := record.Decompressed(src, record.Compression(codec), cmp.Or(d.maxBytes, record.MaxBuffered))
 	if errors.Is(err, record.ErrTooLarge) {
 		return nil, kgo.ErrMaxDecompress
 	}
 	return out, err
 }
 
+const decompressFlag = "max-decompressed-bytes"
+
+// tooLarge is the cause of an error about a batch above the limit.
+func (d batchDecompressor) tooLarge() error {
+	if d.maxBytes == 0 { // the tool lacks the flag
+		return record.ErrTooLarge
+	}
+	return fmt.Errorf("more than %d decompressed bytes would have to be held in memory, unless you raise --%s", d.maxBytes, decompressFlag)
+}
+
+// DecompressFlag adds the flag that ReadDecompressFlag reads.
+func DecompressFlag(cmd *cobra.Command) {
+	cmd.Flags().String(decompressFlag, strconv.Itoa(record.MaxBuffered), "read batches that decompress to up to this `number` of bytes, at most 1073741824")
+}
+
+// ReadDecompressFlag sets the limit for one batch.
+func (s *Settings) ReadDecompressFlag(cmd *cobra.Command) error {
+	bytes, err := command.Int64(cmd, decompressFlag)
+	if err == nil && (bytes < 1 || bytes > record.DefaultDecompressLimit) {
+		err = command.Usage(fmt.Sprintf("--%s is %d; use 1 to %d", decompressFlag, bytes, record.DefaultDecompressLimit))
+	}
+	s.decompressor.maxBytes = bytes
+	return err
+}
+
 // ExplainTooLarge words franz-go's error for a batch above the limit, and returns any other as it is.
-func ExplainTooLarge(err error) error {
+func ExplainTooLarge(err error) error { return batchDecompressor{}.explain(err) }
+
+// ExplainTooLarge is the function of that name, with the limit of the settings.
+func (s *Settings) ExplainTooLarge(err error) error { return s.decompressor.explain(err) }
+
+func (d batchDecompressor) explain(err error) error {
 	if e, ok := errors.AsType[*kgo.ErrDecompressTooLarge](err); ok {
-		return fmt.Errorf("cannot read the batch at offset %d: %w; the next one begins at offset %d", e.Offset, record.ErrTooLarge, e.NextOffset)
+		return fmt.Errorf("cannot read the batch at offset %d: %w; the next one begins at offset %d", e.Offset, d.tooLarge(), e.NextOffset)
 	}
 	return err
 }
@@ -49,6 +85,8 @@ const (
 // ResponseDecompressor also limits the sum of a Fetch response's batches, all of which franz-go
 // decompresses at once. It serves one response, or a client through ResponseLimit.
 type ResponseDecompressor struct {
+	batch batchDecompressor
+
 	mu     sync.Mutex
 	excess int64 // the decompressed bytes beyond ordinaryRatio
 
@@ -59,7 +97,7 @@ type ResponseDecompressor struct {
 // franz-go backs off after any error of a partition, which ErrFetchAgain does not need. A retry at another
 // broker can take that exemption, which costs one backoff.
 func (s *Settings) ResponseLimit() []kgo.Opt {
-	d := new(ResponseDecompressor)
+	d := &ResponseDecompressor{batch: s.decompressor}
 	backoff := s.backoff()
 	return []kgo.Opt{kgo.WithDecompressor(d), kgo.WithHooks(d), kgo.RetryBackoffFn(func(tries int) time.Duration {
 		if d.isCutShort.Swap(false) {
@@ -75,7 +113,7 @@ func (d *ResponseDecompressor) Decompress(src []byte, codec kgo.CompressionCodec
 		d.isCutShort.Store(true)
 		return nil, ErrFetchAgain
 	}
-	out, err := batchDecompressor{}.Decompress(src, codec)
+	out, err := d.batch.Decompress(src, codec)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.excess += int64(len(out))
@@ -105,8 +143,14 @@ var errShareResponse = fmt.Errorf("one response decompresses to more than %d byt
 
 // ShareDecompressor limits the batches of a share consumer and their sum. The client needs it as a hook too.
 type ShareDecompressor struct {
+	batch   batchDecompressor
 	bytes   atomic.Int64
 	failure atomic.Pointer[error]
+}
+
+// ShareDecompressor returns one with the limit of the settings.
+func (s *Settings) ShareDecompressor() *ShareDecompressor {
+	return &ShareDecompressor{batch: s.decompressor}
 }
 
 // Decompress implements kgo.Decompressor, and leaves its errors to Err. After a partition's first batch, franz-go
@@ -116,10 +160,10 @@ func (d *ShareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecTyp
 	var out []byte
 	err := errShareResponse
 	if d.bytes.Load() < shareResponseBytes {
-		out, err = batchDecompressor{}.Decompress(src, codec)
+		out, err = d.batch.Decompress(src, codec)
 	}
 	if errors.Is(err, kgo.ErrMaxDecompress) {
-		err = record.ErrTooLarge
+		err = d.batch.tooLarge()
 	}
 	if err != nil {
 		d.failure.CompareAndSwap(nil, &err)

@@ -26,6 +26,8 @@ type Settings struct {
 	pairs    map[string]string // the part of given that is from the command line
 	defaults map[string]string // of the tool
 	warnings map[string]string // how a setting of the role does not take effect in this run
+
+	decompressor batchDecompressor
 }
 
 // NewSettings merges the settings of a file and of the command line, which win.

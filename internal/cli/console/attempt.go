@@ -28,9 +28,11 @@ type attempt struct {
 	context.Context
 	cancel   context.CancelCauseFunc
 	assigned chan struct{} // closed when each record has a partition, or has failed
+	dead     deadPartitions
 
 	mu         sync.Mutex
 	unassigned int
+	ofDead     int64         // the records of dead partitions that still wait
 	leaderless []*kgo.Record // without a reachable leader; only with acks=0
 	failed     map[*kgo.Record]error
 }
@@ -38,7 +40,7 @@ type attempt struct {
 // buffer hands a chunk to the client, and waits until each record has a partition. The client starts sending
 // only at a flush, so that no record overtakes a refused one.
 func (s *sender) buffer(chunk []*kgo.Record) *attempt {
-	a := &attempt{assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
+	a := &attempt{dead: s.dead, assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
 	a.Context, a.cancel = context.WithCancelCause(context.Background())
 	promise := a.end
 	for _, r := range chunk {
@@ -90,12 +92,22 @@ func (s *sender) flush(a *attempt) {
 				waiting = left
 				lastProgress = time.Now()
 			}
-			if time.Since(lastProgress) >= s.settings.Millis("delivery.timeout.ms") {
+			if time.Since(lastProgress) >= s.patience(a, waiting) {
 				a.cancel(errDeliveryTimeout)
 				s.client.ForceMetadataRefresh() // without a leader, only that makes the client check the context
 			}
 		}
 	}
+}
+
+// patience returns how long a flush goes on without progress, while so many records wait.
+func (s *sender) patience(a *attempt, waiting int64) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if waiting == a.ofDead {
+		return min(deadPartitionWait, s.settings.Millis("delivery.timeout.ms"))
+	}
+	return s.settings.Millis("delivery.timeout.ms")
 }
 
 // takeBack empties a client with acks=0, and returns the records that no leader has got. The end of the
@@ -124,11 +136,19 @@ func (s *sender) OnProduceRecordPartitioned(r *kgo.Record, broker int32) {
 			a.leaderless = append(a.leaderless, r)
 		}
 	}
+	if a.dead.has(r.Partition) {
+		a.ofDead++
+	}
 	a.countAssigned()
 }
 
 // end is the promise of every record.
 func (a *attempt) end(r *kgo.Record, err error) {
+	if a.dead.has(r.Partition) {
+		a.mu.Lock()
+		a.ofDead--
+		a.mu.Unlock()
+	}
 	if err == nil {
 		return
 	}

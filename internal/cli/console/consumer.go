@@ -60,6 +60,7 @@ only new records are printed. Stop with ctrl-C.`,
 	f.String("value-deserializer", "", "the `class` that deserializes values")
 	f.Bool("skip-message-on-error", false, "skip a record that cannot be printed, instead of stopping")
 	f.Bool("enable-systest-events", false, "print \"shutdown_complete\" at the end")
+	admin.DecompressFlag(cmd)
 	f.StringArray("command-property", nil, "a consumer setting, as `key=value`; may be repeated")
 	f.StringArray("property", nil, "deprecated: use --formatter-property")
 	f.StringArray("consumer-property", nil, "deprecated: use --command-property")
@@ -93,6 +94,9 @@ type consumeJob struct {
 func consoleConsumer(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	job, err := parseConsumeJob(s, cmd)
 	if err != nil {
+		return err
+	}
+	if err := job.settings.ReadDecompressFlag(cmd); err != nil {
 		return err
 	}
 	opts, err := job.options()

@@ -142,7 +142,7 @@ func (j *consumeJob) checkErrors(s *command.Streams, fetches kgo.Fetches) error 
 			return produceError(fe.Err)
 		}
 		if !errors.Is(fe.Err, admin.ErrFetchAgain) {
-			j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(admin.ExplainTooLarge(fe.Err))))
+			j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(j.settings.ExplainTooLarge(fe.Err))))
 		}
 	}
 	return nil

@@ -35,6 +35,9 @@ type sender struct {
 	// With acks=0, no response reports a batch that is too large, so each flush has at most batch.size.
 	unacknowledged bool
 	timedOut       timeouts // in the latest chunk
+	dead           deadPartitions
+	// flushBytes bounds a flush whose records would share one request, and is 0 otherwise. It follows the link's speed.
+	flushBytes int64
 }
 
 // timeouts is what a chunk has waited for in vain. With acks=0, a chunk takes hundreds of flushes, and the
@@ -57,6 +60,9 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, inter
 	// Without idempotence, only one request is in flight, so small batches are slow over a long link.
 	if s.unacknowledged || !settings.Idempotent() && !settings.Has("batch.size") {
 		s.batchLimit = settings.Long("max.request.size")
+	}
+	if !s.unacknowledged && !settings.Idempotent() {
+		s.flushBytes = minFlushBytes
 	}
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(),
 		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s, admin.NewOutage(stderr)))
@@ -96,7 +102,11 @@ func recordBytes(records ...*kgo.Record) (bytes int64) {
 
 // send returns when each record is acknowledged, or reported as lost.
 func (s *sender) send(chunk []*kgo.Record) {
+	if len(chunk) == 0 {
+		return
+	}
 	s.total += len(chunk)
+	s.forgetRevived(chunk[0].Topic)
 	s.timedOut = timeouts{unreachable: map[int32]bool{}}
 	alwaysAllowed := min(s.batchLimit, s.settings.Long("max.request.size"), s.settings.Long("buffer.memory")) - admin.BatchOverheadBytes
 	allowed := make([]*kgo.Record, 0, len(chunk))
@@ -109,7 +119,36 @@ func (s *sender) send(chunk []*kgo.Record) {
 		}
 		allowed = append(allowed, r)
 	}
-	s.deliver(allowed)
+	s.deliverPaced(allowed)
+	if s.timedOut.delivery && !s.unacknowledged {
+		s.rememberDead(chunk[0].Topic, s.timedOut.unreachable)
+	}
+}
+
+const (
+	minFlushBytes = 16 << 10
+	// A flush that takes longer than slowFlush halves the next one, and any other doubles it.
+	slowFlush = 2 * time.Second
+)
+
+// deliverPaced delivers a chunk in flushes of flushBytes. A larger request could time out on every attempt.
+func (s *sender) deliverPaced(chunk []*kgo.Record) {
+	for s.flushBytes > 0 && len(s.timedOut.unreachable) == 0 && len(chunk) > 0 {
+		count, bytes := 0, int64(0)
+		for count < len(chunk) && bytes < s.flushBytes {
+			bytes += recordBytes(chunk[count]) + recordOverheadBytes
+			count++
+		}
+		began := time.Now()
+		s.deliver(chunk[:count])
+		chunk = chunk[count:]
+		if time.Since(began) > slowFlush {
+			s.flushBytes = max(s.flushBytes/2, minFlushBytes)
+		} else if bytes >= s.flushBytes {
+			s.flushBytes *= 2
+		}
+	}
+	s.deliver(chunk)
 }
 
 // admitLarge raises the client's limit for a record above batch.size, which franz-go would refuse.
@@ -215,7 +254,9 @@ func (s *sender) try(chunk []*kgo.Record) map[*kgo.Record]error {
 
 func (s *sender) reportLost(r *kgo.Record, err error) {
 	s.lost++
-	if errors.Is(err, errDeliveryTimeout) {
+	if errors.Is(err, errDeliveryTimeout) && s.dead.has(r.Partition) {
+		s.dead.lostBytes += recordBytes(r) + recordOverheadBytes
+	} else if errors.Is(err, errDeliveryTimeout) {
 		s.timedOut.delivery = true
 	}
 	fmt.Fprintf(s.stderr, "cannot produce to topic %s (key %s, value %s): %v\n", r.Topic, sizeOf(r.Key), sizeOf(r.Value), produceError(err))

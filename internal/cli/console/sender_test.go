@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
@@ -260,4 +261,69 @@ func TestProducerOutlastsARestartBehindAPortForwarder(t *testing.T) {
 	o.leader.Start()
 	<-done
 	o.expect(0, "first", "second")
+}
+
+// The key a belongs to partition 0, and d to partition 1.
+func TestADeadPartitionIsAwaitedOnce(t *testing.T) {
+	thorough.Only(t)
+	o := newOutage(t, nil)
+	o.leader.Start()
+	o.awaitLeader()
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "k", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{
+		{Partition: 0, Replicas: []int32{o.other.ID()}}, {Partition: 1, Replicas: []int32{o.leader.ID()}},
+	}}}
+	if _, err := create.RequestWith(t.Context(), o.client); err != nil {
+		t.Fatal(err)
+	}
+	o.cluster.Leader("k", 1)
+	expect := func(timeoutMs string, deadBytes, lost int, waits bool) {
+		t.Helper()
+		o.settings.Set("delivery.timeout.ms", timeoutMs)
+		o.send([]*kgo.Record{{Topic: "k", Key: []byte("a")}, {Topic: "k", Key: []byte("d"), Value: make([]byte, deadBytes)}})
+		if o.lost != lost || o.timedOut.delivery != waits {
+			t.Fatalf("%d records are lost, want %d; waited in full: %t", o.lost, lost, o.timedOut.delivery)
+		}
+	}
+	const forever = "3600000"
+	expect(forever, 1, 0, false)
+	o.leader.Stop()
+	o.settings.Set("buffer.memory", "10000")
+	expect("2000", 1, 1, true)
+	expect(forever, 6000, 2, false)
+	expect(forever, 6000, 3, false)
+	expect("2000", 1, 4, true) // buffer.memory is used up
+	o.leader.Start()
+	o.cluster.Leader("k", 1)
+	o.until("the other broker's metadata", func() bool { return len(o.outages("k")) == 0 })
+	expect(forever, 1, 4, false)
+}
+
+// requestSizes records the Produce requests of a client.
+type requestSizes struct {
+	mu    sync.Mutex
+	bytes []int
+}
+
+func (r *requestSizes) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, bytes int, _, _ time.Duration, _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if key == kmsg.Produce.Int16() {
+		r.bytes = append(r.bytes, bytes)
+	}
+}
+
+func TestRequestsWithoutIdempotenceStartSmall(t *testing.T) {
+	o := newSingleNode(t, "1")
+	sizes := new(requestSizes)
+	o.options = append(o.options, kgo.WithHooks(sizes))
+	if err := o.connect(); err != nil {
+		t.Fatal(err)
+	}
+	o.send(repeated(4000, 1000))
+	sizes.mu.Lock()
+	defer sizes.mu.Unlock()
+	if o.lost > 0 || sizes.bytes[0] > 2*minFlushBytes || slices.Max(sizes.bytes) < 8*minFlushBytes {
+		t.Errorf("%d records are lost, and the requests have %v bytes", o.lost, sizes.bytes)
+	}
 }

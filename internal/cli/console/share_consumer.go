@@ -37,6 +37,7 @@ A new group starts according to its share.auto.offset.reset, by default at the e
 	} {
 		f.AddFlag(common.Lookup(name))
 	}
+	admin.DecompressFlag(cmd)
 	f.String("group", "", "the share `group` (default "+defaultShareGroup+")")
 	f.Bool("release", false, "release each record, so that it is delivered again")
 	f.Bool("reject", false, "reject each record")
@@ -53,7 +54,7 @@ type shareJob struct {
 	consumeJob
 	ack kgo.AckStatus
 
-	decompressor admin.ShareDecompressor
+	decompressor *admin.ShareDecompressor
 }
 
 func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
@@ -101,6 +102,10 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if err := j.settings.ReadDecompressFlag(cmd); err != nil {
+		return err
+	}
+	j.decompressor = j.settings.ShareDecompressor()
 	opts, err := j.settings.Options(j.seeds)
 	if err != nil {
 		return err
@@ -109,7 +114,7 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
 		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, j.settings.Long("max.poll.records")))), kgo.ShareMaxRecordsStrict())
 	}
-	opts = append(opts, kgo.WithDecompressor(&j.decompressor), kgo.WithHooks(&j.decompressor))
+	opts = append(opts, kgo.WithDecompressor(j.decompressor), kgo.WithHooks(j.decompressor))
 	client, err := kgo.NewClient(append(opts, kgo.ConsumeTopics(j.topic), kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
