@@ -12,6 +12,9 @@ x-node: &node
     interval: 5s
     start_period: 1m
 
+# The host's /dev/shm outlives a container, so a killed broker can prove its logs complete and lead again at once.
+x-shm: &shm /dev/shm:/dev/shm
+
 x-settings: &settings
   CLUSTER_ID: b3R0bGEtY29tcG9zZS0wMQ # make your own with: ottla storage random-uuid
   KAFKA_PROCESS_ROLES: broker,controller
@@ -29,7 +32,7 @@ services:
     <<: *node
     hostname: ottla-1
     ports: ["127.0.0.1:19092:9094"]
-    volumes: ["data-1:/var/lib/kafka/data"]
+    volumes: ["data-1:/var/lib/kafka/data", *shm]
     environment:
       <<: *settings
       KAFKA_NODE_ID: "1"
@@ -38,7 +41,7 @@ services:
     <<: *node
     hostname: ottla-2
     ports: ["127.0.0.1:29092:9094"]
-    volumes: ["data-2:/var/lib/kafka/data"]
+    volumes: ["data-2:/var/lib/kafka/data", *shm]
     environment:
       <<: *settings
       KAFKA_NODE_ID: "2"
@@ -47,7 +50,7 @@ services:
     <<: *node
     hostname: ottla-3
     ports: ["127.0.0.1:39092:9094"]
-    volumes: ["data-3:/var/lib/kafka/data"]
+    volumes: ["data-3:/var/lib/kafka/data", *shm]
     environment:
       <<: *settings
       KAFKA_NODE_ID: "3"

@@ -116,11 +116,13 @@ func TestComposeSettings(t *testing.T) {
 		Services map[string]struct {
 			Image       string
 			Environment map[string]string
+			Volumes     []string
 		}
 	}
 	check(t, yaml.Unmarshal([]byte(readFile(t, "compose.yaml")), &file))
 	var nodes []clusterNode
 	for name, s := range file.Services {
+		contains(t, strings.Join(s.Volumes, " "), "/dev/shm:/dev/shm")
 		nodes = append(nodes, clusterNode{s.Image, []string{name}, s.Environment})
 	}
 	runCluster(t, nodes)
