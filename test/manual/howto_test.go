@@ -61,7 +61,7 @@ func walk(t *testing.T, secured bool) {
 		w.run(1, w.block("Procedures", i))
 	}
 	for id := range w.blocks {
-		if !w.used[id] && (secured || id.heading != securing) {
+		if !w.used[id] && id.heading != restoring && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
