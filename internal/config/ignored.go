@@ -83,6 +83,9 @@ func unknownIn(key string) string {
 	return "Kafka 4.4.0 has no such setting"
 }
 
+// StrimziPrincipalBuilder gives every client the name that Kafka's default builder gives it.
+const StrimziPrincipalBuilder = "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder"
+
 // statusOf says what a node does with one of its settings.
 func (n *Node) statusOf(key, value string) (Status, string) {
 	if d, ok := n.pluginSetting(key); ok {
@@ -100,7 +103,7 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return d.Status, d.Reason
 	case namesCustomAssignor(key, value):
 		return Unsupported, reasons["plugin"] + ", so only the built-in assignors are used"
-	case d.Name == "principal.builder.class" && Trim(value) != d.Default:
+	case d.Name == "principal.builder.class" && Trim(value) != d.Default && Trim(value) != StrimziPrincipalBuilder:
 		return Unsupported, reasons["plugin"]
 	case prefixed && !d.perListener():
 		return Invalid, d.Name + " cannot be set per listener"

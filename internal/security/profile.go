@@ -56,7 +56,7 @@ func CheckPrincipalBuilder(n *config.Node) error {
 		return nil
 	}
 	for _, l := range n.Listeners {
-		if err := n.ListenerView(l.Name).CheckClass("principal.builder.class", defaultPrincipalBuilder); err != nil {
+		if err := n.ListenerView(l.Name).CheckClass("principal.builder.class", defaultPrincipalBuilder, config.StrimziPrincipalBuilder); err != nil {
 			return fmt.Errorf("listener %s: %w", l.Name, err)
 		}
 	}
@@ -202,6 +202,8 @@ func (b builder) options(mechanism string) (o sasl.Options, err error) {
 	}
 	key := config.MechanismKey(b.listener, mechanism, "sasl.jaas.config")
 	inline, _ := b.node.Lookup(key)
+	static, _ := b.endpoints.static.Lookup(key)
+	o.DynamicModules = inline != static
 	o.Modules, err = sasl.LoginModules(key, config.Trim(inline), config.Lower(b.listener)+".KafkaServer", "KafkaServer")
 	return o, err
 }

@@ -1,5 +1,5 @@
 // Package oauth owns the tokens of SASL/OAUTHBEARER: it validates them against a JSON Web Key Set,
-// and retrieves them from a token endpoint.
+// by the rules of Kafka's validator or of Strimzi's, and retrieves them from a token endpoint.
 //
 // Called by security/sasl.
 //

@@ -28,6 +28,8 @@ type Options struct {
 	Lease    *refresh.Lease // nil in a tool
 	// Prefetch makes NewValidator load the key set, and fail if it cannot.
 	Prefetch bool
+	// DynamicModule is set if Module comes from a dynamic setting, so that a client has chosen it.
+	DynamicModule bool
 }
 
 // The Java system properties that list the URLs and the files which settings may name.
@@ -62,6 +64,8 @@ type endpoint struct {
 	key    string // the setting
 	url    *url.URL
 	client *http.Client // nil for a file
+
+	authorization string // the header of a GET, if it needs one
 }
 
 // endpoint reads the URL of a setting. The ssl.* options of the login module apply to it.
@@ -77,13 +81,19 @@ func (o Options) endpoint(key string) (*endpoint, error) {
 	if u.Scheme == "file" {
 		return &endpoint{key: key, url: u}, nil
 	}
-	store, err := certs.Open(config.ClientView(o.Module), o.Log)
+	timeout := cmp.Or(o.Settings.Millis("sasl.login.connect.timeout.ms"), defaultTimeout) +
+		cmp.Or(o.Settings.Millis("sasl.login.read.timeout.ms"), defaultTimeout)
+	return o.httpEndpoint(key, u, o.Module, timeout)
+}
+
+// httpEndpoint makes the client of a URL from ssl.* settings.
+func (o Options) httpEndpoint(key string, u *url.URL, ssl map[string]string, timeout time.Duration) (*endpoint, error) {
+	store, err := certs.Open(config.ClientView(ssl), o.Log)
 	if err != nil {
 		return nil, err
 	}
-	return &endpoint{key, u, &http.Client{
-		Timeout: cmp.Or(o.Settings.Millis("sasl.login.connect.timeout.ms"), defaultTimeout) +
-			cmp.Or(o.Settings.Millis("sasl.login.read.timeout.ms"), defaultTimeout),
+	return &endpoint{key: key, url: u, client: &http.Client{
+		Timeout:       timeout,
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: store.Client(u.Hostname()), DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -122,6 +132,9 @@ func (e *endpoint) get(ctx context.Context) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, e.url.String(), nil)
 	if err != nil {
 		return nil, err
+	}
+	if e.authorization != "" {
+		req.Header.Set("Authorization", e.authorization)
 	}
 	return e.read(e.client.Do(req))
 }

@@ -2,11 +2,13 @@ package oauth
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +32,10 @@ var algorithms = []jose.SignatureAlgorithm{
 }
 
 // keySet is a JSON Web Key Set that is reloaded in the background, and when a token names a new key.
-type keySet struct{ cache *refresh.Cache[[]webKey] }
+type keySet struct {
+	cache     *refresh.Cache[[]webKey]
+	matchesID bool
+}
 
 // webKey is a key of the set.
 type webKey struct {
@@ -38,27 +43,68 @@ type webKey struct {
 	unusable error // why it verifies no token
 }
 
+// keySource says where a key set comes from, and how long it is used.
+type keySource struct {
+	endpoint            *endpoint
+	cacheKey            string
+	interval            time.Duration // between reloads
+	lifetime            time.Duration // of the keys while reloads fail; 0 is for ever
+	backoff, maxBackoff time.Duration
+	// matchesID selects Strimzi's rules: one RSA or EC key for each id, which a token must name.
+	matchesID bool
+	needsUse  bool // a key must say that it is for signatures
+}
+
 func (o Options) keySet() (keySet, error) {
 	e, err := o.endpoint(jwksURL)
 	if err != nil {
 		return keySet{}, err
 	}
-	interval := o.Settings.Millis(jwksRefresh)
-	return keySet{refresh.Open(o.Lease, o.cacheKey("ssl.", jwksURL, jwksRefresh, jwksBackoff, jwksMaxBackoff), refresh.Source[[]webKey]{
-		Dependency: refresh.JWKS, Address: e.address(),
-		Backoff: o.Settings.Millis(jwksBackoff), MaxBackoff: o.Settings.Millis(jwksMaxBackoff),
-		Fetch: func(ctx context.Context, _ string) (item refresh.Item[[]webKey], _ error) {
-			data, err := e.get(ctx)
-			if err == nil {
-				item.Value, err = parseKeySet(data)
-			}
-			if err != nil && e.client == nil {
-				err = fmt.Errorf("%w: %w", refresh.ErrRefused, err)
-			}
-			item.RenewAt = time.Now().Add(interval - refresh.Jitter(interval/10))
-			return item, e.wrap(err)
-		},
-	})}, nil
+	return keySource{
+		endpoint: e, cacheKey: o.cacheKey("ssl.", jwksURL, jwksRefresh, jwksBackoff, jwksMaxBackoff),
+		interval: o.Settings.Millis(jwksRefresh), backoff: o.Settings.Millis(jwksBackoff), maxBackoff: o.Settings.Millis(jwksMaxBackoff),
+	}.open(o.Lease), nil
+}
+
+func (s keySource) open(lease *refresh.Lease) keySet {
+	return keySet{matchesID: s.matchesID, cache: refresh.Open(lease, s.cacheKey, refresh.Source[[]webKey]{
+		Dependency: refresh.JWKS, Address: s.endpoint.address(), Backoff: s.backoff, MaxBackoff: s.maxBackoff, Fetch: s.fetch,
+	})}
+}
+
+func (s keySource) fetch(ctx context.Context, _ string) (item refresh.Item[[]webKey], _ error) {
+	data, err := s.endpoint.get(ctx)
+	if err == nil {
+		item.Value, err = parseKeySet(data)
+	}
+	if err != nil && s.endpoint.client == nil {
+		err = fmt.Errorf("%w: %w", refresh.ErrRefused, err)
+	}
+	if s.matchesID {
+		item.Value = s.onePerID(item.Value)
+	}
+	item.RenewAt = time.Now().Add(s.interval - refresh.Jitter(s.interval/10))
+	if s.lifetime > 0 {
+		item.Expires = time.Now().Add(s.lifetime)
+	}
+	return item, s.endpoint.wrap(err)
+}
+
+// onePerID keeps the key that Strimzi's library would use for each id: the last one for signatures.
+func (s keySource) onePerID(keys []webKey) []webKey {
+	byID := map[string]webKey{}
+	for _, key := range keys {
+		_, isTaken := byID[key.KeyID]
+		_, isEdwards := key.Key.(ed25519.PublicKey)
+		switch {
+		case !isEdwards && (key.Use == "sig" || !s.needsUse):
+			byID[key.KeyID] = key
+		case !isTaken:
+			key.unusable = errors.New(`it is no RSA or EC key with "use":"sig"; see oauth.jwks.ignore.key.use`)
+			byID[key.KeyID] = key
+		}
+	}
+	return slices.Collect(maps.Values(byID))
 }
 
 func parseKeySet(data []byte) (keys []webKey, _ error) {
@@ -99,6 +145,7 @@ func parseKey(raw json.RawMessage) (key webKey) {
 		err = key.UnmarshalJSON(canonical)
 	}
 	key.KeyID, key.Algorithm = m.ID, m.Algorithm
+	key.Use = m.Use
 	switch public, isRSA := key.Key.(*rsa.PublicKey); {
 	case err != nil || !key.IsPublic():
 		key.unusable = errors.New("it is not a well-formed RSA, EC or Ed25519 public key")
@@ -128,7 +175,7 @@ func canonicalNumber(text string, size int) string {
 func (s keySet) candidates(h jose.Header) (keys []webKey) {
 	all, _ := s.cache.Cached("")
 	for _, k := range all {
-		if (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) {
+		if (h.KeyID == "" && !s.matchesID || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) {
 			keys = append(keys, k)
 		}
 	}

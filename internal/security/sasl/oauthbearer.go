@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/security/oauth"
 )
@@ -14,12 +15,13 @@ import (
 const (
 	oauthValidatorHandler = kafkaSecurity + "oauthbearer.OAuthBearerValidatorCallbackHandler"
 	oauthLoginHandler     = kafkaSecurity + "oauthbearer.OAuthBearerLoginCallbackHandler"
+	strimziValidator      = "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler"
 )
 
 var oauthMechanism = mechanism{
 	module: kafkaSecurity + "oauthbearer.OAuthBearerLoginModule",
 	handlers: []string{
-		oauthValidatorHandler, oauthLoginHandler, iamOAuthHandler,
+		oauthValidatorHandler, oauthLoginHandler, iamOAuthHandler, strimziValidator,
 		kafkaSecurity + "oauthbearer.internals.OAuthBearerRefreshingLogin",
 		kafkaSecurity + "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
 		kafkaSecurity + "oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler",
@@ -34,24 +36,41 @@ var bearerMessage = regexp.MustCompile(`^n,(?:a=([^,]*))?,\x01(?:[A-Za-z]+=[^\x0
 const invalidToken Rejection = `{"status":"invalid_token"}`
 
 func (o Options) oauth(module map[string]string) oauth.Options {
-	return oauth.Options{Settings: o.Settings, Module: module, Log: o.Log, Lease: o.Lease, Prefetch: o.Starting}
+	return oauth.Options{Settings: o.Settings, Module: module, Log: o.Log, Lease: o.Lease, Prefetch: o.Starting, DynamicModule: o.DynamicModules}
 }
 
 func oauthServer(o Options, options map[string]string) (Server, error) {
 	if o.names(iamOAuthHandler, "sasl.server.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class") {
 		return nil, errors.New("only Amazon MSK can verify the tokens of " + iamOAuthHandler)
 	}
-	newValidator := oauth.NewUnsecuredValidator
-	if o.Settings.String("sasl.server.callback.handler.class") == oauthValidatorHandler || o.Settings.String("sasl.oauthbearer.jwks.endpoint.url") != "" {
-		newValidator = oauth.NewValidator
-	}
-	v, err := newValidator(o.oauth(options))
+	v, err := o.newValidator(options)
 	return func() ServerStep { return (&bearerExchange{validator: v}).step }, err
+}
+
+// validator returns the user of a valid token, and when the token expires.
+type validator interface {
+	Validate(token string) (user string, expires time.Time, err error)
+}
+
+func (o Options) newValidator(options map[string]string) (validator, error) {
+	const key = "sasl.server.callback.handler.class"
+	switch handler := o.Settings.String(key); {
+	case handler == strimziValidator:
+		return oauth.NewStrimziValidator(o.oauth(options))
+	case handler == oauthValidatorHandler || o.Settings.String("sasl.oauthbearer.jwks.endpoint.url") != "":
+		return oauth.NewValidator(o.oauth(options))
+	}
+	for _, other := range []string{"sasl.login.callback.handler.class", "sasl.login.class"} {
+		if o.names(strimziValidator, other) || o.names(oauthValidatorHandler, other) {
+			return nil, fmt.Errorf("%s names a validator, so nothing would verify tokens; move it to %s", other, key)
+		}
+	}
+	return oauth.NewUnsecuredValidator(o.oauth(options))
 }
 
 // bearerExchange is the server side of one authentication.
 type bearerExchange struct {
-	validator *oauth.Validator
+	validator validator
 	failure   error // the client has been told, and has to acknowledge it
 }
 

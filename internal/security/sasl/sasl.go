@@ -82,6 +82,8 @@ type Options struct {
 	Lease       *refresh.Lease // nil in a tool
 	// Starting allows NewServer to wait for an identity provider.
 	Starting bool
+	// DynamicModules is set if Modules come from a dynamic setting.
+	DynamicModules bool
 	// CheckAWSHost fails for a host that must not get a login with AWS credentials. Nil refuses all.
 	CheckAWSHost func(host string) error
 }
@@ -132,7 +134,7 @@ func (o Options) resolve(handlerKey string) (mechanism, map[string]string, error
 	}, m.handlers...)
 	for _, key := range []string{handlerKey, "sasl.login.class", "sasl.login.callback.handler.class"} {
 		if err := o.Settings.CheckClass(key, builtIn...); err != nil {
-			return m, nil, err
+			return m, nil, withRemedy(err, o.Settings.String(key))
 		}
 	}
 	options := map[string]string{}
