@@ -100,6 +100,26 @@ groups:
           summary: "Partitions of the {{ $labels.coordinator }} coordinator on {{ $labels.instance }} are {{ $labels.state }}."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlacoordinatorunavailable
 
+      - alert: OttlaRequestErrors
+        expr: >-
+          sum by (job, request, error) (rate(kafka_network_requestmetrics_errors_total{request=~"Produce|Fetch|OffsetCommit",error!="NONE"}[5m]))
+          / ignoring (error) group_left sum by (job, request) (rate(kafka_network_requestmetrics_errors_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the results of {{ $labels.request }} in {{ $labels.job }} are {{ $labels.error }}."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlarequesterrors
+
+      - alert: OttlaSlowProduce
+        expr: >-
+          kafka_network_requestmetrics_localtimems{request="Produce",quantile="0.99"} > 1000
+          or kafka_network_requestmetrics_remotetimems{request="Produce",quantile="0.99"} > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A phase of Produce requests on {{ $labels.instance }} takes {{ $value }} ms at the 99th percentile."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaslowproduce
+
       - alert: OttlaTransactionStuck
         expr: ottla_oldest_open_transaction_seconds > 1200
         for: 1m

@@ -244,6 +244,9 @@ func (c *produceCall) finish(a *replica.Append) {
 		c.respond(&c.resp)
 	case failed:
 		c.closeConnection()
+		if metrics, ok := c.ctx.Flow.(errorCounter); ok {
+			metrics.CountErrors(&c.resp)
+		}
 		c.respond(nil)
 	default:
 		c.respond(nil)
@@ -340,6 +343,9 @@ func (c *produceCall) closeConnection() {
 	c.ctx.CloseConn(fmt.Sprintf("acks=0 write of client %.100s, request %d, failed for %s",
 		c.ctx.ClientID, c.ctx.CorrelationID, firstFailure))
 }
+
+// errorCounter is the server's side of a request. It counts the errors of a response that is never sent.
+type errorCounter interface{ CountErrors(protocol.Response) }
 
 // resize returns s with length n. Existing elements keep their contents, so their buffers are
 // reused.

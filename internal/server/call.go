@@ -33,6 +33,8 @@ type call struct {
 	onSent  func() // the method done, bound once to avoid an allocation per request
 
 	began           time.Duration // monotonic time of arrival
+	at              milestones
+	fetchTimes      *requestTimes // of consumers or of followers; nil unless the call is a Fetch
 	hasTimeQuota    bool          // the request counts toward the client's request time quota
 	produceDelay    time.Duration // the throttle time for its bytes, once isCharged is set
 	isCharged       bool
@@ -275,6 +277,7 @@ func (x *fetchCall[T]) onResponse(r *rpc.FetchReply) {
 	}
 	x.release, x.req = r.Release, protocol.FetchRequest{}
 	x.throttle(r.Response)
+	x.CountErrors(r.Response)
 	b := x.beginResponse()
 	external := r.External
 	var err error
@@ -317,6 +320,7 @@ func (x *call) beginResponse() []byte {
 func (x *call) complete(state callState, p protocol.Response) {
 	x.throttle(p)
 	if p != nil {
+		x.CountErrors(p)
 		b, err := p.Encode(x.beginResponse(), x.ctx.APIVersion)
 		if err != nil {
 			x.fail(err)
@@ -375,9 +379,8 @@ func (x *call) writesDirectly() bool {
 func (x *call) done() {
 	now := x.conn.server.env.Monotonic()
 	if !x.isPush {
-		elapsed := now - x.began
-		x.api.times.Observe(elapsed)
-		x.logCompleted(elapsed)
+		x.observe(now)
+		x.logCompleted(now - x.began)
 	}
 	x.conn.account.Written(x.responseCharge)
 	if x.release != nil {

@@ -44,6 +44,7 @@ type connection struct {
 
 	mu                            sync.Mutex
 	first, last                   *call         // a list of the calls whose responses have not been sent
+	handling                      *call         // the call that is in its local phase, or nil
 	callsInFlight                 int           // the calls whose responses are not fully written
 	maxCalls                      int           // the limit of callsInFlight, which depends on the last request
 	bytesInFlight                 int           // the size of their requests
@@ -119,7 +120,9 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		return
 	}
 	conn.saveSoftware(x)
+	conn.classifyFetch(x)
 	conn.run(x)
+	conn.onHandled()
 	if conn.listener.kind == OnBroker && conn.server.opts.Quotas.Limits(quota.Produce) {
 		conn.setClient() // after the handler, which may have ended a login
 	}
@@ -145,6 +148,7 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		c.ctx.Authorizer = a
 	}
 	c.followsSlowCall = conn.hasSlowResponses(c.began)
+	conn.handling = c
 	conn.enqueue(c)
 	conn.mu.Unlock()
 	return c.lease.Begin(conn.account, h.key, c.size)
@@ -211,6 +215,7 @@ func (conn *connection) onResponse(c *call, state callState) {
 		c.frame = nil
 	}
 	c.state = state
+	now := conn.noteResponse(c)
 	if conn.closed { // Closed has emptied the list, so the loop below does not see c
 		withoutResponse = append(withoutResponse, c)
 	}
@@ -226,6 +231,7 @@ func (conn *connection) onResponse(c *call, state callState) {
 			continue
 		}
 		c.state = callSent
+		c.at.sent = now
 		conn.socket.Send(env.Outgoing{Parts: c.parts, Done: c.onSent})
 	}
 	conn.mu.Unlock()

@@ -93,8 +93,11 @@ type Server struct {
 	listeners []*listener
 	kinds     [2]kindState            // by Kind
 	times     map[int16]*requestTimes // by API key; shared by all listeners
-	conns     map[*connection]struct{}
-	lineages  map[uuid.UUID][]*connection // by protocol.Lineage.Client
+
+	consumerFetches, followerFetches requestTimes
+
+	conns    map[*connection]struct{}
+	lineages map[uuid.UUID][]*connection // by protocol.Lineage.Client
 }
 
 // kindState is the state that all listeners of a Kind share, including those that open later.
@@ -122,6 +125,7 @@ type listener struct {
 func New(e env.Env, o Options) *Server {
 	s := &Server{
 		env: e, opts: o, disconnects: newDisconnectLog(e),
+		consumerFetches: requestTimes{name: "FetchConsumer"}, followerFetches: requestTimes{name: "FetchFollower"},
 		conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, lineages: map[uuid.UUID][]*connection{},
 	}
 	s.ThrottledClients = budget.NewTally(e.Monotonic)

@@ -4,39 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
-	"github.com/ottla-io/ottla/internal/structures/latency"
+	"github.com/ottla-io/ottla/internal/limits/quota"
 )
 
-// requestTimes holds the latencies of one API.
-type requestTimes struct {
-	name string
-	latency.Histogram
-}
-
-// RequestStats summarizes the latencies of one API, measured from the arrival of a request until
-// the last byte of its response has been written.
-type RequestStats struct {
-	API string
-	latency.Summary
-}
-
-// Requests returns the statistics of each API that has been used, sorted by name. It may be called
-// from any goroutine.
-func (s *Server) Requests(quantiles ...float64) []RequestStats {
-	s.mu.Lock()
-	all := slices.SortedFunc(maps.Values(s.times), func(a, b *requestTimes) int { return strings.Compare(a.name, b.name) })
-	s.mu.Unlock()
-	now := s.env.Monotonic()
-	var out []RequestStats
-	for _, t := range all {
-		if r := (RequestStats{t.name, t.Summarize(now, quantiles...)}); r.Count > 0 {
-			out = append(out, r)
-		}
-	}
-	return out
-}
+// Quotas returns the node's client quotas.
+func (s *Server) Quotas() *quota.Manager { return s.opts.Quotas }
 
 // ListenerStats describes the connections of one listener.
 type ListenerStats struct {

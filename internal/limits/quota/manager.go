@@ -45,6 +45,8 @@ type meter struct {
 	sweepAt  int
 	sweptAt  time.Duration
 	overflow bucket
+
+	usage usageTable
 }
 
 type bucket struct {
@@ -124,6 +126,17 @@ func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.D
 		return 0
 	}
 	x := &m.meters[kind]
+	delay := m.chargeGroup(x, group, rate, amount, force)
+	if !force && delay > 0 {
+		amount = 0
+	}
+	if kind == Produce || kind == Fetch || kind == RequestTime {
+		x.usage.record(group, m.now(), x.samplePeriod(), amount, delay)
+	}
+	return delay
+}
+
+func (m *Manager) chargeGroup(x *meter, group Client, rate, amount float64, force bool) time.Duration {
 	if rate <= 0 {
 		return x.maxDelay
 	}

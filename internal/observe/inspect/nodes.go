@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/server"
 )
 
 // Status is what every page of a console needs from every node. Its cost does not depend on the
@@ -112,7 +113,8 @@ func (i *Inspector) broker(ctx context.Context, _ struct{}) (BrokerDetail, error
 		d.Directories = append(d.Directories, out)
 	}
 	for _, r := range i.n.Server().Requests(0.5, 0.99) {
-		d.Requests = append(d.Requests, Request{r.API, r.Count, r.Quantiles[0], r.Quantiles[1]})
+		total := r.Times[server.Total]
+		d.Requests = append(d.Requests, Request{r.API, total.Count, total.Quantiles[0], total.Quantiles[1]})
 	}
 	for _, l := range i.n.Server().Listeners() {
 		for s, n := range l.Software {

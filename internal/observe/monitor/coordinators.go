@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -66,6 +67,13 @@ func countGroups(e *exposition, groups []group.Summary) {
 	for k, n := range counts {
 		sample(float64(n), k.protocol, k.state)
 	}
+	classic := 0
+	for _, state := range []string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"} {
+		n := counts[class{"classic", state}]
+		classic += n
+		e.gauge("kafka_coordinator_group_groupmetadatamanager_numgroups"+strings.ToLower(state), "Classic groups in the state "+state+".", float64(n))
+	}
+	e.gauge("kafka_coordinator_group_groupmetadatamanager_numgroups", "Classic groups that this broker coordinates.", float64(classic))
 	e.gauge("kafka_coordinator_group_groupmetadatamanager_numoffsets", "Committed offsets that this broker coordinates.", float64(offsets))
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// collector looks a node up each time it is asked. The names are those that Prometheus' JMX exporter makes of Kafka's metrics with the rules that
-// come with it, so that dashboards and alerts for Kafka go on working: a meter XPerSec is a counter x_total, a histogram has quantiles.
+// collector looks a node up each time it is asked. The names are those that Prometheus' JMX exporter makes of Kafka's metrics with Strimzi's
+// rules, so that dashboards and alerts for Kafka go on working: a meter XPerSec is a counter x_total, a histogram has quantiles.
 type collector struct {
 	n         *node.Node
 	inspector *inspect.Inspector
@@ -24,6 +24,7 @@ type collector struct {
 	counts partitionCounts
 
 	appended, fetched rate
+	connections       map[string]*connectionRates // by listener
 }
 
 // collectNode collects the metrics that a hung data disk cannot block.
@@ -49,6 +50,8 @@ func (c *collector) collect(e *exposition) {
 	if c.n.Broker() != nil {
 		c.broker(e)
 		c.traffic(e)
+		c.quotas(e)
+		c.waiting(e)
 		c.replicas(e)
 		c.logs(e)
 		c.cleaner(e)
@@ -70,12 +73,21 @@ func (c *collector) quorum(e *exposition) {
 	e.family(gauge, "kafka_server_raftmetrics_current_state", "What this node is in the quorum.", "current_state")(1, quorumState(c.n, l))
 	e.gauge("kafka_server_raftmetrics_current_vote", "The candidate that this node voted for in the epoch, or -1.", float64(q.Voted()))
 	e.gauge("kafka_server_brokermetadatametrics_last_applied_record_offset", "The offset of the metadata that this node has loaded.", float64(c.n.Image().Provenance.Offset))
+	if lag, ok := c.metadataLagMs(); ok {
+		e.gauge("kafka_server_brokermetadatametrics_last_applied_record_lag_ms", "The age of that metadata. An idle controller writes a record every 500 ms.", lag)
+	}
 	commits := q.CommitLatency.Summarize(c.n.Env().Monotonic(), 1)
 	if commits.Count > 0 {
 		e.gauge("kafka_server_raftmetrics_commit_latency_avg", "Milliseconds from the append of a batch until it was committed, on average since this node's start.",
 			commits.SumMs/float64(commits.Count))
 		e.gauge("kafka_server_raftmetrics_commit_latency_max", "The longest of them in the last one to two minutes.", millis(commits.Quantiles[0]))
 	}
+}
+
+// metadataLagMs is the time since the controller appended the last record that this node has loaded.
+func (c *collector) metadataLagMs() (lag float64, ok bool) {
+	appended := c.n.Image().Provenance.Time
+	return float64(max(c.n.Env().Now().UnixMilli()-appended, 0)), appended > 0
 }
 
 func quorumState(n *node.Node, l raft.LeaderAndEpoch) string {
@@ -89,16 +101,6 @@ func quorumState(n *node.Node, l raft.LeaderAndEpoch) string {
 		return "follower"
 	}
 	return "observer"
-}
-
-func (c *collector) requests(e *exposition) {
-	count := e.family(counter, "kafka_network_requestmetrics_requests_total", "Requests by API.", "request")
-	times := e.summaries("kafka_network_requestmetrics_totaltimems", "Milliseconds from a request's frame to the end of its answer. Quantiles are those of the last one to two minutes.", "request")
-	for _, r := range c.n.Server().Requests(quantiles...) {
-		count(float64(r.Count), r.API)
-		times(r.Summary, r.API)
-	}
-	e.gauge("kafka_server_socketservermetrics_connection_count", "Open connections.", float64(c.n.Server().Connections()))
 }
 
 func (c *collector) controller(e *exposition) {
@@ -125,6 +127,9 @@ func (c *collector) controller(e *exposition) {
 	e.gauge(prefix+"preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", float64(p.imbalanced))
 	m, now := ctrl.Metrics(), c.n.Env().Monotonic()
 	e.gauge(prefix+"lastcommittedrecordoffset", "The last offset of the metadata log that this controller has seen committed.", float64(m.Committed.Load()))
+	if lag, ok := c.metadataLagMs(); ok {
+		e.gauge(prefix+"lastappliedrecordlagms", "The age of the last metadata record that this controller's node has loaded.", lag)
+	}
 	e.gauge(prefix+"newactivecontrollerscount", "How often a controller became active, as far as this one knows.", float64(m.NewActiveControllers.Load()))
 	e.gauge(prefix+"eventqueueoperationstimedoutcount", "Changes that were not begun because their time was over.", float64(m.TimedOut.Load()))
 	e.counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean leader elections that this controller made.", m.UncleanElections.Load())

@@ -121,7 +121,10 @@ func (c *collector) scrape(w http.ResponseWriter, r *http.Request, runtime prome
 }
 
 func newCollector(i *inspect.Inspector) *collector {
-	return &collector{n: i.Node(), inspector: i, opened: i.Node().Env().Monotonic(), collecting: make(chan struct{}, maxScrapes)}
+	return &collector{
+		n: i.Node(), inspector: i, opened: i.Node().Env().Monotonic(), collecting: make(chan struct{}, maxScrapes),
+		connections: map[string]*connectionRates{},
+	}
 }
 
 // Families lists the metrics of a node, also those without samples, but not the library's.

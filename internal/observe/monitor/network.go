@@ -1,6 +1,10 @@
 package monitor
 
-import "time"
+import (
+	"time"
+
+	"github.com/ottla-io/ottla/internal/server"
+)
 
 // listeners reports connections by listener.
 func (c *collector) listeners(e *exposition) {
@@ -11,7 +15,12 @@ func (c *collector) listeners(e *exposition) {
 	failed := e.family(counter, prefix+"failed_authentication_total", "Failed TLS handshakes and SASL exchanges.", "listener")
 	expired := e.family(counter, prefix+"expired_connections_killed_count", "Connections closed because their session expired.", "listener")
 	software := e.family(gauge, prefix+"connections_software", "Open connections by client software, for up to 100 kinds.", "listener", "clientSoftwareName", "clientSoftwareVersion")
+	creationRate := e.family(gauge, prefix+"connection_creation_rate", "Connections accepted per second.", "listener")
+	closeRate := e.family(gauge, prefix+"connection_close_rate", "Connections closed per second.", "listener")
 	for _, l := range c.n.Server().Listeners() {
+		accepted, closed := c.connectionRatesOf(l)
+		creationRate(accepted, l.Name)
+		closeRate(closed, l.Name)
 		open(float64(l.Open), l.Name)
 		created(float64(l.Accepted), l.Name)
 		logins(float64(l.Logins), l.Name)
@@ -21,6 +30,20 @@ func (c *collector) listeners(e *exposition) {
 			software(float64(n), l.Name, s.Name, s.Version)
 		}
 	}
+}
+
+type connectionRates struct{ accepted, closed rate }
+
+func (c *collector) connectionRatesOf(l server.ListenerStats) (accepted, closed float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.connections[l.Name]
+	if r == nil || l.Accepted < r.accepted.newer.count { // a listener that was added again counts from 0
+		r = new(connectionRates)
+		c.connections[l.Name] = r
+	}
+	now := c.n.Env().Monotonic() - c.opened
+	return r.accepted.update(now, l.Accepted), max(r.closed.update(now, l.Accepted-int64(l.Open)), 0)
 }
 
 // quorumTraffic reports the records of the metadata log and the requests that the quorum sends.

@@ -1,6 +1,8 @@
 package monitor
 
 import (
+	"time"
+
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -42,7 +44,8 @@ func (c *collector) replicas(e *exposition) {
 	atMin := e.partitionGauge(prefix+"atminisr", "1 on the leader if the ISR has exactly min.insync.replicas members.")
 	unstable := e.partitionGauge(prefix+"laststableoffsetlag", "Offsets between the last stable offset and the high watermark.")
 	var s replica.Status
-	var maxLag int64
+	var maxLag, ownLag, late int64
+	lateBeforeMs := c.n.Env().Now().Add(-lateMargin).UnixMilli() - int64(c.n.Config().Int("transaction.max.timeout.ms"))
 	now := c.n.Env().Monotonic()
 	c.n.Replicas().Each(func(p *replica.Partition) {
 		p.Describe(&s, now)
@@ -53,6 +56,13 @@ func (c *collector) replicas(e *exposition) {
 		underMin(leads*flag(len(s.ISR) < s.MinISR), labels)
 		atMin(leads*flag(len(s.ISR) == s.MinISR), labels)
 		unstable(max(s.HighWatermark-s.LastStable, 0), labels)
+		switch {
+		case s.Offline:
+		case !s.Leads:
+			ownLag = max(ownLag, p.FollowerLag())
+		case s.LastStable < s.HighWatermark:
+			late += flag(hasLateTransaction(p, lateBeforeMs))
+		}
 		for _, f := range s.Followers {
 			if f.LogEnd >= 0 {
 				maxLag = max(maxLag, s.LogEnd-f.LogEnd)
@@ -60,5 +70,21 @@ func (c *collector) replicas(e *exposition) {
 		}
 	})
 	e.gauge("ottla_follower_max_lag", "Offsets by which the slowest follower of a partition led here is behind.", float64(maxLag))
+	e.family(gauge, "kafka_server_replicafetchermanager_maxlag",
+		"Offsets by which this broker's slowest replica was behind its leader's high watermark at the last fetch.", "clientId")(float64(ownLag), "Replica")
+	e.gauge("kafka_server_replicamanager_partitionswithlatetransactionscount",
+		"Partitions led here whose oldest open transaction has not written for transaction.max.timeout.ms and 5 minutes.", float64(late))
 	e.gauge("ottla_purgatory_requests", "Produce, Fetch and DeleteRecords requests that wait.", float64(c.n.Replicas().Waiting()))
+}
+
+// lateMargin is the time that a coordinator gets to abort a transaction after its timeout (KIP-664).
+const lateMargin = 5 * time.Minute
+
+func hasLateTransaction(p *replica.Partition, lateBeforeMs int64) bool {
+	log := p.Log()
+	if log == nil {
+		return false
+	}
+	open := log.OpenTransactions()
+	return len(open) > 0 && open[0].LastTimestamp > 0 && open[0].LastTimestamp < lateBeforeMs
 }

@@ -54,6 +54,8 @@ type Waiter struct {
 	watches   []watch
 	shard     *shard // has the deadline; nil unless the operation is parked
 	heapIndex int    // index in the shard's heap plus one, or 0; guarded by shard.mu
+
+	parked Operation // op while the Waiter is in the heap, for Each; guarded by shard.mu
 }
 
 // watch is a Waiter's entry in one WatchList.
@@ -173,6 +175,7 @@ func (p *Purgatory) Wait(w *Waiter, op Operation, deadline time.Duration) {
 	s := p.shardOf(w)
 	w.shard = s
 	s.mu.Lock()
+	w.parked = op
 	s.push(w)
 	s.armTimer()
 	s.mu.Unlock()
@@ -206,4 +209,17 @@ func (p *Purgatory) Len() (n int) {
 		s.mu.Unlock()
 	}
 	return n
+}
+
+// Each calls visit with each waiting operation and the number of partitions that it watches. visit
+// runs under a lock, and may look only at the operation's type.
+func (p *Purgatory) Each(visit func(op Operation, watched int)) {
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.mu.Lock()
+		for _, w := range s.heap {
+			visit(w.parked, len(w.watches))
+		}
+		s.mu.Unlock()
+	}
 }

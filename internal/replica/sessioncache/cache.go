@@ -73,6 +73,8 @@ func (e *Entry) Charge(bytes int) {
 
 // Cache holds sessions.
 type Cache[S Session] struct {
+	Evictions atomic.Int64
+
 	env    env.Env
 	limits Limits
 
@@ -142,6 +144,7 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 		}
 		evicted, bytes = append(evicted, c.sessions[old.id]), bytes-old.Bytes()
 		delete(c.sessions, old.id)
+		c.Evictions.Add(1)
 	}
 	e := s.entry()
 	e.isFollower, e.created, e.memory = need.IsFollower, now, memory

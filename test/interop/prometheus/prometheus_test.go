@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/observe/monitor"
@@ -29,7 +31,8 @@ type server struct {
 	addr string
 }
 
-func startPrometheus(t *testing.T, c *cluster.Cluster) server {
+// startPrometheus scrapes a cluster as the job shop. more is YAML with further keys of that job.
+func startPrometheus(t *testing.T, c *cluster.Cluster, more string) server {
 	var targets []string
 	for _, n := range c.Nodes {
 		targets = append(targets, `"`+n.HTTP()+`"`)
@@ -43,8 +46,11 @@ func startPrometheus(t *testing.T, c *cluster.Cluster) server {
 	shop.Check(t, os.WriteFile(filepath.Join(cmd.Dir, "config.yml"), fmt.Appendf(nil, `
 global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [%q]
-scrape_configs: [{job_name: shop, static_configs: [{targets: [%s]}]}]
-`, rules, strings.Join(targets, ", ")), 0o644))
+scrape_configs:
+- job_name: shop
+  static_configs: [{targets: [%s]}]
+  %s
+`, rules, strings.Join(targets, ", "), strings.ReplaceAll(more, "\n", "\n  ")), 0o644))
 	shop.Check(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return server{t, addrs[0]}
@@ -99,7 +105,7 @@ func dashboardQueries(t *testing.T) (queries []string) {
 	return queries
 }
 
-func TestPrometheus(t *testing.T) {
+func startCluster(t *testing.T) *cluster.Cluster {
 	c, err := cluster.New(cluster.Options{
 		Dir: t.TempDir(), Brokers: 3, Controllers: 1, Logger: func(*cluster.Node) *slog.Logger { return slog.New(slog.DiscardHandler) },
 		Settings: []cluster.Setting{
@@ -110,10 +116,17 @@ func TestPrometheus(t *testing.T) {
 	shop.Check(t, err)
 	t.Cleanup(c.Close)
 	shop.Check(t, c.Start())
-	p := startPrometheus(t, c)
+	return c
+}
+
+func TestPrometheus(t *testing.T) {
+	c := startCluster(t)
+	p := startPrometheus(t, c, "")
 	shop.Run(t, c.BootstrapServers())
 	shop.Commit(t, shop.Client(t, c.BootstrapServers()), "line\nbreak \\", "payments", 1)
 	shop.CreateTopic(t, shop.Client(t, c.BootstrapServers()), "clicks", 1, "unclean.leader.election.enable=true")
+	_, err := kadm.NewClient(shop.Client(t, c.BootstrapServers())).DeleteTopics(t.Context(), "missing") // for the panel of errors
+	shop.Check(t, err)
 	checkAlertNames(t, c)
 
 	// strimzi.txt has the names that Strimzi's Kafka and KRaft dashboards and alerts query, with the
@@ -141,6 +154,26 @@ func TestPrometheus(t *testing.T) {
 	p.await(`kafka_controller_controllerstats_uncleanleaderelections_total == 1`, `ALERTS{alertname="OttlaUncleanElection"}`)
 	c.Close()
 	p.await(`ALERTS{alertname="OttlaNoActiveController"}`)
+}
+
+func TestRelabelling(t *testing.T) {
+	c := startCluster(t)
+	shop.Run(t, c.BootstrapServers())
+	for file, queries := range map[string][]string{
+		"relabel-persec.yml": {
+			`kafka_server_brokertopicmetrics_bytesinpersec{topic="orders"} > 0`, `kafka_network_requestmetrics_errorspersec{request="Produce"}`,
+			`kafka_network_requestmetrics_localtimems{quantile="0.50",request="FetchFollower"}`, `kafka_server_raft_metrics_current_leader`,
+			`kafka_server_replicafetchermanager_maxlag{clientid="Replica",clientId=""}`, `kafka_server_socketservermetrics_connections{client_software_name="kgo"}`,
+			`kafka_server_socketservermetrics_connection_count`, `absent(kafka_server_socketservermetrics_connection_count{listener=""})`,
+			`absent(kafka_server_brokertopicmetrics_bytesin_total)`,
+		},
+		"relabel-raft-metrics.yml": {
+			`kafka_server_raft_metrics_current_state_info{state="leader"}`, `kafka_server_raft_channel_metrics_request_total`,
+			`kafka_server_raft_metrics_high_watermark`, `absent(kafka_server_raftmetrics_high_watermark)`,
+		},
+	} {
+		t.Run(file, func(t *testing.T) { startPrometheus(t, c, read(t, monitoring+file)).await(queries...) })
+	}
 }
 
 func checkAlertNames(t *testing.T, c *cluster.Cluster) {

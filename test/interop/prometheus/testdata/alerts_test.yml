@@ -85,3 +85,16 @@ tests:
     promql_expr_test:
       - {expr: &stalled 'count(ALERTS{alertname="OttlaConsumerStalled",alertstate="firing"})', eval_time: 30m, exp_samples: []}
       - {expr: *stalled, eval_time: 50m, exp_samples: *one}
+
+  - name: a tenth of the writes fail, after a short burst that a leader change caused
+    interval: 1m
+    input_series:
+      - {series: 'kafka_network_requestmetrics_errors_total{job="j",instance="a",request="Produce",error="NONE"}', values: 0+900x60}
+      - {series: 'kafka_network_requestmetrics_errors_total{job="j",instance="a",request="Produce",error="NOT_LEADER_OR_FOLLOWER"}', values: 0x4 5000x55}
+      - {series: 'kafka_network_requestmetrics_errors_total{job="j",instance="a",request="Produce",error="MESSAGE_TOO_LARGE"}', values: _x30 0+100x30}
+      - {series: 'kafka_network_requestmetrics_remotetimems{job="j",instance="a",request="Produce",quantile="0.99"}', values: 5x30 2000x30}
+    promql_expr_test:
+      - {expr: &failing 'count(ALERTS{alertname="OttlaRequestErrors",alertstate="firing"})', eval_time: 16m, exp_samples: []}
+      - {expr: *failing, eval_time: 50m, exp_samples: *one}
+      - {expr: &slow 'count(ALERTS{alertname="OttlaSlowProduce",alertstate="firing"})', eval_time: 35m, exp_samples: []}
+      - {expr: *slow, eval_time: 50m, exp_samples: *one}
