@@ -134,7 +134,7 @@ func TestOneRecord(t *testing.T) {
 	).FirstErr())
 	const base = "/topics/t/0/records/"
 	for path, want := range map[string]string{
-		"0.json": "{\n  \"z\": 12345678901234567890,\n  \"a\": 1.10,\n  \"z\": \"\\u00e9\"\n}", "1.json?view=text": `\x1b[1m\xff\u202e`, "2.json": deep,
+		"0.json": "{\n  \"z\": 12345678901234567890,\n  \"a\": 1.10,\n  \"z\": \"é\"\n}", "1.json?view=text": `\x1b[1m\xff\u202e`, "2.json": deep,
 	} {
 		if got := data[struct{ Value struct{ Text string } }](v, base+path).Value.Text; got != want {
 			t.Errorf("%s: %.200q, want %.200q", path, got, want)

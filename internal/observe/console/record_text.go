@@ -36,11 +36,18 @@ type line struct {
 }
 
 func newLine(e search.Excerpt, searched string) line {
-	before, after, found := bytes.Cut(e.Bytes, []byte(searched))
-	l := line{Size: e.Size, Null: e.Null, Before: visible(before), After: visible(after)}
-	if found {
-		l.Match = visible([]byte(searched))
+	l := line{Size: e.Size, Null: e.Null}
+	show := visible
+	from, to := search.Find(e.Bytes, []byte(searched))
+	if from < 0 {
+		from = len(e.Bytes)
+		to = from
+	} else if string(e.Bytes[from:to]) != searched {
+		show = func(b []byte) string { return visible(readableJSON(b)) }
 	}
+	l.Before = show(e.Bytes[:from])
+	l.Match = show(e.Bytes[from:to])
+	l.After = show(e.Bytes[to:])
 	if e.From > 0 {
 		l.Before = "…" + l.Before
 	}
@@ -77,11 +84,16 @@ func newContent(e search.Excerpt, chosen view, url string) content {
 		var indented bytes.Buffer
 		if err := json.Indent(&indented, text, "", "  "); err == nil { // it changes only white space
 			c.View = viewJSON
-			text = indented.Bytes()
+			text = readableJSON(indented.Bytes())
 		}
 	}
 	c.Text = visible(text)
 	return c
+}
+
+// readableJSON replaces the escapes that JSON does not need and that stand for a visible character.
+func readableJSON(text []byte) []byte {
+	return search.Unescape(nil, text, func(r rune) bool { return unicode.IsPrint(r) && r != '"' && r != '\\' })
 }
 
 // indentBytes bounds the line breaks and indentation of JSON, which grow with the square of its depth.

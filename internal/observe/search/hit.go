@@ -49,7 +49,8 @@ func runeStart(b []byte, at int) int {
 
 // match reports whether a record contains the text. If so, h describes the record afterwards.
 func (h *Hit) match(r *record.Record, text []byte) bool {
-	inKey, inValue := bytes.Index(r.Key, text), bytes.Index(r.Value, text)
+	inKey, _ := Find(r.Key, text)
+	inValue, _ := Find(r.Value, text)
 	inNeither := inKey < 0 && inValue < 0
 	if inNeither && !headersContain(r.Headers, text) {
 		return false
@@ -64,7 +65,7 @@ func (h *Hit) match(r *record.Record, text []byte) bool {
 
 func headersContain(headers []record.Header, text []byte) bool {
 	for _, h := range headers {
-		if bytes.Contains(h.Key, text) || bytes.Contains(h.Value, text) {
+		if inValue, _ := Find(h.Value, text); inValue >= 0 || bytes.Contains(h.Key, text) {
 			return true
 		}
 	}
