@@ -162,7 +162,7 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 //
 // It responds once the tombstones of the group and its offsets are committed.
 // Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP.
-func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest, respond func(*protocol.DeleteGroupsResponse)) {
+func (s *Service) DeleteGroups(ctx *rpc.Context, req *protocol.DeleteGroupsRequest, respond func(*protocol.DeleteGroupsResponse)) {
 	var ids []string
 	seen := make(map[string]bool)
 	for _, id := range req.GroupsNames {
@@ -178,6 +178,7 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 	})
 	for i, id := range ids {
 		done := func(err error) {
+			s.auditGroupDeletion(ctx, id, err)
 			r := protocol.NewDeleteGroupsResponseDeletableGroupResult()
 			r.GroupId, r.ErrorCode = id, kerr.Code(err)
 			gather.Set(i, r)
@@ -219,6 +220,5 @@ func (s *shard) writeGroupTombstones(id string, done func(error)) {
 	for _, tp := range partitions {
 		records = append(records, offsetTombstone(id, tp.topic, tp.partition))
 	}
-	s.rt.Logger().Info("Deleting group on request", "group", id, "offsets", len(partitions))
 	s.rt.WriteEach(append(records, groupTombstones(g)...), done)
 }

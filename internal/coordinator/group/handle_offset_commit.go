@@ -31,7 +31,7 @@ func (s *Service) OffsetCommit(
 		done(nil)
 		return
 	}
-	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, done) }, done)
+	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, s.auditCommit(ctx, sh, r, done)) }, done)
 }
 
 // resolveTopics looks up the requested partitions, and adds those that exist to r. It returns a

@@ -13,12 +13,13 @@ import (
 // Errors for the whole request, in order: INVALID_GROUP_ID, NOT_COORDINATOR,
 // COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP (if the members are not
 // consumers). Errors by partition: UNKNOWN_TOPIC_OR_PARTITION, GROUP_SUBSCRIBED_TO_TOPIC.
-func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest, respond func(*protocol.OffsetDeleteResponse)) {
+func (s *Service) OffsetDelete(ctx *rpc.Context, req *protocol.OffsetDeleteRequest, respond func(*protocol.OffsetDeleteResponse)) {
 	finish := func(topics []protocol.OffsetDeleteResponseTopic, err error) {
 		resp := protocol.NewOffsetDeleteResponse()
 		resp.ErrorCode = kerr.Code(err)
 		if err == nil {
 			resp.Topics = topics
+			s.auditOffsetDeletion(ctx, req.GroupId, topics)
 		}
 		respond(resp)
 	}

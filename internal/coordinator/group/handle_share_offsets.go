@@ -143,6 +143,7 @@ func (s *Service) AlterShareGroupOffsets(
 		if err != nil {
 			resp.Responses = nil
 		}
+		s.auditShareReset(ctx, req.GroupId, resp.Responses)
 		respond(resp)
 	})
 }
@@ -176,6 +177,7 @@ func (s *Service) DeleteShareGroupOffsets(
 		if err != nil {
 			resp.Responses = nil
 		}
+		s.auditShareOffsetDeletion(ctx, req.GroupId, resp.Responses)
 		respond(resp)
 	})
 }

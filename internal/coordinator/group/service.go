@@ -38,6 +38,8 @@ type Service struct {
 	host    Host
 	runtime *coordinator.Runtime[*shard]
 
+	committers committers
+
 	joinRejections *rpc.RejectionLog
 }
 

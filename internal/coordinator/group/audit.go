@@ -1,0 +1,120 @@
+package group
+
+import (
+	"hash/fnv"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logging/logattr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// The log lines that name who has changed a group from outside.
+
+// maxCommitters bounds the memory of committers. Beyond it, each is logged once more.
+const maxCommitters = 1 << 16
+
+// committers remembers the connections that have committed offsets without being members. A tool's
+// reset and the commit of a consumer that assigns partitions itself are the same request, and
+// such a consumer must not fill the log.
+type committers struct {
+	mu   sync.Mutex
+	seen map[committer]struct{}
+}
+
+type committer struct{ connection, groupHash uint64 }
+
+// isFirst reports whether a connection commits for a group for the first time.
+func (c *committers) isFirst(connection uint64, group string) bool {
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(group)) // it never fails
+	key := committer{connection, hash.Sum64()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, seen := c.seen[key]; seen {
+		return false
+	}
+	if c.seen == nil || len(c.seen) >= maxCommitters {
+		c.seen = map[committer]struct{}{}
+	}
+	c.seen[key] = struct{}{}
+	return true
+}
+
+// rewinds reports whether a commit moves an offset backwards.
+func (s *shard) rewinds(r *commitRequest) bool {
+	for _, t := range r.topics {
+		for _, p := range t.partitions {
+			if old, ok := s.offsets.committed[r.groupID].get(t.name, p.PartitionIndex); ok && p.CommittedOffset < old.offset {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// auditCommit wraps the completion of a commit, which has not been applied yet.
+func (s *Service) auditCommit(ctx *rpc.Context, sh *shard, r *commitRequest, done func(error)) func(error) {
+	isMember := r.generation >= 0 || r.memberID != ""
+	if isMember || ctx.Conn == nil { // a mirror has no connection
+		return done
+	}
+	rewinds := sh.rewinds(r)
+	return func(err error) {
+		if err == nil && (s.committers.isFirst(ctx.ConnID, r.groupID) || rewinds) {
+			var topics []string
+			for _, t := range r.topics {
+				topics = append(topics, t.name)
+			}
+			s.env.Logger().Info("Set a group's offsets for a client that is no member", "group", r.groupID,
+				"topics", logattr.List(topics), "backwards", rewinds, "principal", ctx.Principal)
+		}
+		done(err)
+	}
+}
+
+func (s *Service) auditGroupDeletion(ctx *rpc.Context, group string, err error) {
+	if err == nil {
+		s.env.Logger().Info("Deleted group", "group", group, "principal", ctx.Principal)
+	}
+}
+
+func (s *Service) auditOffsetDeletion(ctx *rpc.Context, group string, results []protocol.OffsetDeleteResponseTopic) {
+	var topics []string
+	for _, t := range results {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == kerr.None {
+				topics = append(topics, t.Name)
+				break
+			}
+		}
+	}
+	s.logOffsetDeletion(ctx, group, topics)
+}
+
+func (s *Service) auditShareOffsetDeletion(ctx *rpc.Context, group string, results []protocol.DeleteShareGroupOffsetsResponseTopic) {
+	var topics []string
+	for _, t := range results {
+		if t.ErrorCode == kerr.None {
+			topics = append(topics, t.TopicName)
+		}
+	}
+	s.logOffsetDeletion(ctx, group, topics)
+}
+
+func (s *Service) logOffsetDeletion(ctx *rpc.Context, group string, topics []string) {
+	if len(topics) > 0 {
+		s.env.Logger().Info("Deleted a group's offsets", "group", group, "topics", logattr.List(topics), "principal", ctx.Principal)
+	}
+}
+
+func (s *Service) auditShareReset(ctx *rpc.Context, group string, results []protocol.AlterShareGroupOffsetsResponseTopic) {
+	var topics []string
+	for _, t := range results {
+		topics = append(topics, t.TopicName)
+	}
+	if len(topics) > 0 && ctx.Conn != nil {
+		s.env.Logger().Info("Set a share group's start offsets", "group", group, "topics", logattr.List(topics), "principal", ctx.Principal)
+	}
+}
