@@ -35,7 +35,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-func isOwn(d *Def) bool { return strings.HasPrefix(d.Name, "ottla.") }
+func isOwn(d *Def) bool { return strings.HasPrefix(d.Name, "ottla.") || d.Doc != "" }
 
 func ownTable(t *testing.T) string {
 	var b strings.Builder

@@ -6,6 +6,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller/credentials"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -33,6 +34,8 @@ type Config struct {
 	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0 disables balancing
 	UncleanInterval          time.Duration // unclean.leader.election.interval.ms
 
+	Limit operation.Limit // controller.max.records.per.batch
+
 	CompareLogs   bool           // ottla.unclean.recovery.enable
 	ReportTimeout time.Duration  // ottla.unclean.recovery.timeout.ms
 	Demotion      bool           // ottla.demotion.enable
@@ -59,6 +62,7 @@ func FromNode(node *config.Node, clusterID string) Config {
 		SessionTimeout:           time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
 		MaxIdleInterval:          time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
 		UncleanInterval:          time.Duration(node.Long("unclean.leader.election.interval.ms")) * time.Millisecond,
+		Limit:                    operation.Limit(node.Int("controller.max.records.per.batch")),
 		CompareLogs:              node.Bool("ottla.unclean.recovery.enable"),
 		ReportTimeout:            time.Duration(node.Long("ottla.unclean.recovery.timeout.ms")) * time.Millisecond,
 		Demotion:                 node.Bool("ottla.demotion.enable"),

@@ -11,9 +11,6 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// maxRecordsPerBatch bounds a batch. A larger result is split, unless it is atomic.
-const maxRecordsPerBatch = 10000
-
 // writeEvent is an event that may append records (Kafka's ControllerWriteEvent). A large operation
 // is divided into slices of one batch each, and runs the same writeEvent once for each slice.
 type writeEvent struct {
@@ -88,14 +85,14 @@ func (c *Controller) runWrite(w *writeEvent) {
 	}
 	w.activation = c.activations
 	result, err := w.compute()
-	if err == nil && result.Atomic && len(result.Records) > maxRecordsPerBatch {
-		err = operation.ErrTooManyRecords
+	if err == nil && result.Atomic && len(result.Records) > c.cfg.Limit.ForBatches().Records() {
+		err = c.cfg.Limit.ForBatches().TooManyRecords()
 	}
 	if err != nil {
 		c.failWrite(w, err)
 		return
 	}
-	for batch := range slices.Chunk(result.Records, maxRecordsPerBatch) {
+	for batch := range slices.Chunk(result.Records, c.cfg.Limit.ForBatches().Records()) {
 		if err := c.appendBatch(batch); err != nil {
 			c.failWrite(w, err)
 			return
@@ -170,7 +167,7 @@ func (c *Controller) failWrite(w *writeEvent, err error) {
 		c.resign("this node no longer leads the quorum")
 		w.done(c.notController())
 	case errors.Is(err, raft.ErrBatchTooLarge):
-		w.done(operation.ErrTooManyRecords)
+		w.done(operation.ErrBatchTooLarge)
 	default:
 		c.logger.Error("Controller event failed unexpectedly; please report this as a bug", "event", w.name, "error", err)
 		c.resign("an event failed")

@@ -93,8 +93,8 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], isNewTopic, forwarded)
 			}
 			records = append(records, changes[i]...)
-			if len(records) > operation.MaxRecordsPerRequest {
-				return operation.Result[struct{}]{}, operation.ErrTooManyRecords
+			if len(records) > c.cfg.Limit.Records() {
+				return operation.Result[struct{}]{}, c.cfg.Limit.TooManyRecords()
 			}
 		}
 		records = append(records, c.state.configs.ClearELRRecords(records)...)

@@ -44,6 +44,7 @@ func (c *Controller) newState() *state {
 		DefaultPartitions:        c.cfg.DefaultPartitions,
 		DefaultReplicationFactor: c.cfg.DefaultReplicationFactor,
 		SliceChanges:             cmp.Or(c.cfg.SliceChanges, operation.DefaultSliceChanges),
+		Limit:                    c.cfg.Limit,
 		CompareLogs:              c.cfg.CompareLogs,
 		ReportTimeout:            c.cfg.ReportTimeout,
 		Monotonic:                c.env.Monotonic,
@@ -53,7 +54,9 @@ func (c *Controller) newState() *state {
 	s.configs.TopicID = s.replication.TopicID
 	s.producerIDs = producerids.New(c.logger, r)
 	s.acls = acls.New(c.logger, r, c.newID)
+	s.acls.Limit = c.cfg.Limit
 	s.quotas = quotas.New(c.logger, r)
+	s.quotas.Limit = c.cfg.Limit
 	s.scram = credentials.NewScram(c.logger, r)
 	s.tokens = credentials.NewTokens(c.logger, r, c.cfg.Tokens, c.env.Now, c.newID)
 	return s

@@ -22,6 +22,8 @@ const clusterResource = "kafka-cluster"
 
 // Manager holds the ACLs (Kafka's AclControlManager).
 type Manager struct {
+	Limit operation.Limit
+
 	logger        *slog.Logger
 	newEntryID    func() uuid.UUID
 	entries       *timeline.Map[uuid.UUID, *metadata.AccessControlEntryRecord]
@@ -66,8 +68,8 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		}
 		resp.Results = append(resp.Results, result)
 	}
-	if len(records) > operation.MaxRecordsPerRequest {
-		return operation.Result[*protocol.CreateAclsResponse]{}, operation.ErrTooManyRecords
+	if len(records) > m.Limit.Records() {
+		return operation.Result[*protocol.CreateAclsResponse]{}, m.Limit.TooManyRecords()
 	}
 	for _, v := range records {
 		if r, ok := v.Record.(*metadata.AccessControlEntryRecord); ok {
@@ -152,8 +154,8 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 				removed[id] = true
 				records = append(records, removal(id))
 			}
-			if len(records) > operation.MaxRecordsPerRequest {
-				return operation.Result[*protocol.DeleteAclsResponse]{}, operation.ErrTooManyRecords
+			if len(records) > m.Limit.Records() {
+				return operation.Result[*protocol.DeleteAclsResponse]{}, m.Limit.TooManyRecords()
 			}
 		}
 		resp.FilterResults = append(resp.FilterResults, result)

@@ -3,7 +3,6 @@ package acls
 import (
 	"cmp"
 
-	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -13,8 +12,8 @@ import (
 // ChangeCopies returns the records with which a mirror adds and removes its copies of a source's ACLs.
 // It never stores a binding twice, which a Kafka controller does not expect.
 func (m *Manager) ChangeCopies(owner uuid.UUID, change *mirrorledger.ACLChange, version metadata.Version) (records []metadata.Versioned, _ error) {
-	if len(change.Add)+len(change.Remove) > operation.MaxRecordsPerRequest {
-		return nil, operation.ErrTooManyRecords
+	if len(change.Add)+len(change.Remove) > m.Limit.ForBatches().Records() {
+		return nil, m.Limit.ForBatches().TooManyRecords()
 	}
 	seen := map[acl.Binding]bool{}
 	for _, b := range change.Remove {

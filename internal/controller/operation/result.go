@@ -8,10 +8,6 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// MaxRecordsPerRequest bounds the records of one request, because they form one batch. 10,000
-// PartitionRecords of 100 bytes take 1 MB of the 8 MB that a batch may hold.
-const MaxRecordsPerRequest = 10000
-
 // Result is the outcome of one write event (Kafka's ControllerResult).
 type Result[T any] struct {
 	// Records are appended to the metadata log and replayed.
@@ -53,11 +49,6 @@ func Reject(code *kerr.Error) error { return &rejection{code: code} }
 func Rejectf(code *kerr.Error, format string, args ...any) error {
 	return &rejection{code, fmt.Sprintf(format, args...)}
 }
-
-// ErrTooManyRecords rejects a request whose records do not fit into one batch.
-var ErrTooManyRecords = Rejectf(kerr.PolicyViolation,
-	"the request does not fit into one metadata batch of at most %d records; split it into smaller requests",
-	MaxRecordsPerRequest)
 
 // IsRejection reports whether err came from Reject or Rejectf.
 func IsRejection(err error) bool {

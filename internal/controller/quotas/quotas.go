@@ -44,13 +44,15 @@ type Key struct {
 
 // Manager holds the client quotas (Kafka's ClientQuotaControlManager).
 type Manager struct {
+	Limit operation.Limit
+
 	logger *slog.Logger
 	quotas *timeline.Map[Key, float64]
 }
 
 // New returns a manager without quotas.
 func New(logger *slog.Logger, registry *timeline.Registry) *Manager {
-	return &Manager{logger, timeline.NewMap[Key, float64](registry, func(a, b Key) int {
+	return &Manager{logger: logger, quotas: timeline.NewMap[Key, float64](registry, func(a, b Key) int {
 		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Name, b.Name))
 	})}
 }
@@ -94,8 +96,8 @@ func (m *Manager) Alter(req *protocol.AlterClientQuotasRequest,
 			resp.Entries = append(resp.Entries, entityResult{})
 		}
 		resp.Entries[n] = e.result(err)
-		if len(records) > operation.MaxRecordsPerRequest {
-			return operation.Result[*protocol.AlterClientQuotasResponse]{}, operation.ErrTooManyRecords
+		if len(records) > m.Limit.Records() {
+			return operation.Result[*protocol.AlterClientQuotasResponse]{}, m.Limit.TooManyRecords()
 		}
 	}
 	if req.ValidateOnly {

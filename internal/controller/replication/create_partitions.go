@@ -17,8 +17,8 @@ func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCre
 		if existing := m.TopicByName(t.Name); existing != nil && t.Count >= 0 {
 			total += max(0, int64(t.Count)-int64(existing.partitions.Len()))
 		}
-		if total > maxPartitionsPerRequest {
-			return nil, errTooManyPartitions
+		if total > int64(m.Limit.Records()) {
+			return nil, m.Limit.TooManyPartitions()
 		}
 	}
 	var records []metadata.Versioned
@@ -35,8 +35,8 @@ func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCre
 			continue
 		}
 		records = append(records, added...)
-		if len(records) > operation.MaxRecordsPerRequest {
-			return nil, operation.ErrTooManyRecords
+		if len(records) > m.Limit.Records() {
+			return nil, m.Limit.TooManyRecords()
 		}
 	}
 	return records, nil
@@ -59,8 +59,8 @@ func (m *Manager) addPartitions(req *protocol.CreatePartitionsRequestCreateParti
 			"topic %s: the request adds %d partitions but assigns %d; give one assignment for each new partition",
 			t.Name, additional, len(req.Assignments))
 	}
-	if additional > operation.MaxRecordsPerRequest {
-		return nil, operation.ErrTooManyRecords
+	if int(additional) > m.Limit.Records() {
+		return nil, m.Limit.TooManyRecords()
 	}
 	first, _ := t.partitions.Get(0)
 	if first == nil {

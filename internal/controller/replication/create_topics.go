@@ -17,13 +17,6 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// maxPartitionsPerRequest limits the partitions that one request may create. It is checked before
-// any partition is placed, so that an oversized request costs little.
-const maxPartitionsPerRequest = 10000
-
-var errTooManyPartitions = operation.Rejectf(kerr.PolicyViolation,
-	"one request may create at most %d partitions; split it into smaller requests", maxPartitionsPerRequest)
-
 type (
 	creatableTopic    = protocol.CreateTopicsRequestCreatableTopic
 	createTopicResult = protocol.CreateTopicsResponseCreatableTopicResult
@@ -49,8 +42,8 @@ func (m *Manager) CreateTopics(req *protocol.CreateTopicsRequest, principal stri
 		case t.NumPartitions > 0:
 			total += int64(t.NumPartitions)
 		}
-		if total > maxPartitionsPerRequest {
-			return res, errTooManyPartitions
+		if total > int64(m.Limit.Records()) {
+			return res, m.Limit.TooManyPartitions()
 		}
 	}
 	var created []createTopicResult
@@ -68,8 +61,8 @@ func (m *Manager) CreateTopics(req *protocol.CreateTopicsRequest, principal stri
 			res.Records = append(res.Records, records...)
 		}
 		resp.Topics = append(resp.Topics, result)
-		if len(res.Records) > operation.MaxRecordsPerRequest {
-			return res, operation.ErrTooManyRecords
+		if len(res.Records) > m.Limit.Records() {
+			return res, m.Limit.TooManyRecords()
 		}
 	}
 	if req.ValidateOnly {

@@ -31,8 +31,8 @@ func (m *Manager) DeleteTopics(requested []protocol.DeleteTopicsRequestDeleteTop
 		addResult(&t.Name, t.ID, nil)
 		deleted = append(deleted, t)
 	}
-	if len(res.Records) > operation.MaxRecordsPerRequest {
-		return res, operation.ErrTooManyRecords
+	if len(res.Records) > m.Limit.Records() {
+		return res, m.Limit.TooManyRecords()
 	}
 	for _, t := range deleted {
 		m.logger.Info("Deleted topic",

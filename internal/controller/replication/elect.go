@@ -48,8 +48,8 @@ func (m *Manager) ElectLeaders(req *protocol.ElectLeadersRequest,
 			if err == nil {
 				res.Records = append(res.Records, record)
 			}
-			if len(res.Records) > operation.MaxRecordsPerRequest {
-				return res, operation.ErrTooManyRecords
+			if len(res.Records) > m.Limit.Records() {
+				return res, m.Limit.TooManyRecords()
 			}
 			result := protocol.ElectLeadersResponsePartitionResult{PartitionId: id}
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)

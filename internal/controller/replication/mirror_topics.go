@@ -12,8 +12,8 @@ import (
 // CreateMirrorTopic returns the records that create a topic for a mirror, and the topic's id.
 func (m *Manager) CreateMirrorTopic(name string, partitions int32, factor int16,
 	settings []configs.Alteration) ([]metadata.Versioned, uuid.UUID, error) {
-	if partitions > maxPartitionsPerRequest {
-		return nil, uuid.Zero, errTooManyPartitions
+	if int(partitions) > m.Limit.Records() {
+		return nil, uuid.Zero, m.Limit.TooManyPartitions()
 	}
 	t := creatableTopic{Name: name, NumPartitions: partitions, ReplicationFactor: factor}
 	for _, s := range settings {

@@ -37,8 +37,8 @@ func (m *Manager) AlterReassignments(req *protocol.AlterPartitionReassignmentsRe
 			if changed {
 				res.Records = append(res.Records, record)
 			}
-			if len(res.Records) > operation.MaxRecordsPerRequest {
-				return res, operation.ErrTooManyRecords
+			if len(res.Records) > m.Limit.Records() {
+				return res, m.Limit.TooManyRecords()
 			}
 			result := protocol.AlterPartitionReassignmentsResponseReassignablePartitionResponse{
 				PartitionIndex: target.PartitionIndex,

@@ -26,6 +26,8 @@ type Config struct {
 	DefaultReplicationFactor int16
 	// SliceChanges is the most partition changes that a large operation makes in one event.
 	SliceChanges int
+	// Limit bounds the records, and so the partitions, of one request.
+	Limit operation.Limit
 	// CompareLogs is ottla.unclean.recovery.enable, and ReportTimeout ottla.unclean.recovery.timeout.ms.
 	CompareLogs   bool
 	ReportTimeout time.Duration
