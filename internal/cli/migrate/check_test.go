@@ -59,7 +59,10 @@ func TestFindings(t *testing.T) {
 		text string
 	}{
 		{"", 0, "below min.insync.replicas while node 1 is down: orders\n"},
-		{"create.topic.policy.class.name=com.example.Policy", 0, "the policy is not enforced"},
+		{"create.topic.policy.class.name=com.example.Policy", 0, "the policy is not enforced; once a controller runs Ottla, clients can create topics"},
+		{"create.topic.policy.class.name=com.example.Policy\nalter.config.policy.class.name=com.example.Policy", 0, "Blockers: 0, warnings: 3,"},
+		{"metric.reporters=com.linkedin.kafka.cruisecontrol.metricsreporter.CruiseControlMetricsReporter", 0, "Blockers: 0, warnings: 2,"},
+		{"metric.reporters=com.example.Reporter", 0, "Blockers: 0, warnings: 1,"},
 		{"socket.send.buffer.bytes=102400", 0, "socket.send.buffer.bytes=102400 limits a connection to about 51 MB/s at a round trip of 2 ms, and to 5.1 MB/s"},
 		{"socket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1", 0, "Blockers: 0, warnings: 1,"},
 		{"replica.fetch.min.bytes=2", 0, "replica.fetch.min.bytes=2 makes this broker fetch instead of stream"},

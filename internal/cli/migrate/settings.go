@@ -119,7 +119,8 @@ func (c *checker) checkDynamic(layers config.Layers, complete bool) {
 		file, _ := c.cfg.Lookup(i.Key)
 		switch {
 		case !counts || i.Status != config.Invalid || c.cfg.NotApplied(i.Key) == "":
-			c.add(change, "dynamic configuration: %s", describeIgnored(i))
+			stored := layers.Stored(config.ClusterLevel)[i.Key] + "," + layers.Stored(config.BrokerLevel)[i.Key]
+			c.add(severityOf(i.Key, stored), "dynamic configuration: %s%s", describeIgnored(i), lossOf(i.Key, stored))
 		case c.cfg.HasRole(config.RoleBroker) && config.Lookup(config.ScopeNode, i.Key) != nil && value != file:
 			// Kafka 4.4 applies these keys if they are in the snapshot that a broker starts from.
 			c.add(block, "dynamic configuration: %s differs from the file, and Kafka may be using either value; "+
