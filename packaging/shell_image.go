@@ -55,7 +55,7 @@ func shellEntries() []entry {
 		{name: "opt/kafka/custom-config/"},
 		{name: "etc/nsswitch.conf", data: []byte("hosts: files dns\n")},
 	}
-	for _, dir := range []string{"etc/kafka/", "etc/confluent/docker/", "bitnami/kafka/"} {
+	for _, dir := range []string{"etc/kafka/", "etc/confluent/docker/", "opt/kafka/", "bitnami/kafka/", "bitnami/kafka/data/"} {
 		entries = append(entries, entry{name: dir, mode: 0o775, uid: imageUID})
 	}
 	for name := range strings.FieldsSeq(applets) {
@@ -64,6 +64,7 @@ func shellEntries() []entry {
 	for name := range strings.FieldsSeq(scripts) {
 		entries = append(entries, entry{name: "usr/bin/" + strings.TrimSuffix(name, ".sh"), target: "ottla"})
 	}
+	entries = append(entries, scriptLinks("usr/bin/", "ottla")...) // for bin/kafka-topics.sh, as Strimzi's manual runs it
 	for _, name := range slices.Sorted(maps.Keys(imageScripts)) {
 		script := entry{name: name, data: fmt.Appendf(nil, "#!/bin/bash\n%s\n", imageScripts[name]), mode: 0o755}
 		if strings.HasPrefix(name, "etc/confluent/") {

@@ -62,6 +62,14 @@ func TestShellImageFiles(t *testing.T) {
 	}
 }
 
+func TestShellImageHasOtherImagesPaths(t *testing.T) {
+	setUpImageTest(t)
+	c := newShellContainer(t)
+	c.run(shell("touch", "/opt/kafka/testcontainers_start.sh")...)
+	c.run(shell("touch", "/bitnami/kafka/data/file")...) // a new volume gets the owner of its directory
+	contains(t, c.run(shell("bin/kafka-topics.sh", "--version")...), "Ottla")
+}
+
 func TestComposeFilesOfOtherImages(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"apache", "confluent", "bitnami"} {

@@ -23,6 +23,20 @@ const (
 	containerData     = "var/lib/kafka/data"
 )
 
+// initScriptsDir has the scripts that Bitnami's image runs before its first start.
+const initScriptsDir = "docker-entrypoint-initdb.d"
+
+// initScripts lists the files of initScriptsDir, without the hidden ones of a Kubernetes volume.
+func initScripts(root string) (paths []string) {
+	entries, _ := os.ReadDir(filepath.Join(root, initScriptsDir)) // few containers have it
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), ".") {
+			paths = append(paths, filepath.Join(root, initScriptsDir, e.Name()))
+		}
+	}
+	return paths
+}
+
 // container applies the image's conventions to settings.
 type container struct {
 	*settings
@@ -56,6 +70,7 @@ func (s *settings) adaptToContainer(root string) (err error) {
 	if _, given := c.given["log.dirs"]; !given {
 		c.setDefault("log.dir", c.logDir())
 	}
+	s.ignoredScripts = initScripts(root)
 	c.setListeners()
 	c.setLogLevels()
 	return c.readSecrets()

@@ -73,3 +73,10 @@ func TestMissingCredentialsFile(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestInitScriptsAreNamed(t *testing.T) {
+	s, err := inContainer(t, map[string]string{initScriptsDir + "/topics.sh": "", initScriptsDir + "/..data": ""})
+	if want := initScriptsDir + "/topics.sh"; err != nil || len(s.ignoredScripts) != 1 || s.ignoredScripts[0] != want {
+		t.Errorf("got %q, %v; want %s", s.ignoredScripts, err, want)
+	}
+}

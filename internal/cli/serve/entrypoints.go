@@ -73,6 +73,9 @@ func configure(s *command.Streams, cmd *cobra.Command, path string) error {
 	if len(given.ignoredLevels) > 0 {
 		fmt.Fprintf(s.Err, "Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels: %v\n", given.ignoredLevels)
 	}
+	if len(given.ignoredScripts) > 0 {
+		fmt.Fprintf(s.Err, "Init scripts are not run; run them in a container of their own once this node is ready: %v\n", given.ignoredScripts)
+	}
 	entries, _ := config.ParseProperties(given.path, given.text) // config.Load has checked the text
 	return os.WriteFile(path, formatProperties(append(entries, given.more...)), 0o600)
 }

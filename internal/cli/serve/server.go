@@ -121,6 +121,9 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if len(settings.ignoredLevels) > 0 {
 		log.Warn("Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels", "levels", settings.ignoredLevels)
 	}
+	if len(settings.ignoredScripts) > 0 {
+		log.Warn("Init scripts are not run; run them in a container of their own once this node is ready", "files", logattr.List(settings.ignoredScripts))
+	}
 	authorities, err := storeAuthorities(cfg, log)
 	if err != nil {
 		return serverErrors(err)
@@ -241,7 +244,8 @@ type settings struct {
 
 	pod *strimzi.Pod // nil unless the Strimzi operator configures the node
 
-	ignoredLevels []string // of the log4j variables in a container
+	ignoredLevels  []string // of the log4j variables in a container
+	ignoredScripts []string // that another image would run at its start
 
 	// How to format empty directories, if variables say so.
 	clusterID, initialControllers string
