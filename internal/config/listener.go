@@ -262,7 +262,7 @@ func (n *Node) deriveAdvertised() []error {
 		}
 		switch wildcard := l.Host == "0.0.0.0" || l.Host == "::"; {
 		case (wildcard || l.Host == "") && n.IsControllerListener(l.Name):
-			l.Host, l.Port = n.defaultControllerAddress(l)
+			l.Host, l.Port = n.defaultControllerAddress(l, n.List("controller.quorum.voters"))
 		case wildcard:
 			problems = append(problems, errors.New("a listener on 0.0.0.0 would be advertised with that address, "+
 				"to which clients cannot connect; give it a host name in advertised.listeners"))
@@ -274,8 +274,8 @@ func (n *Node) deriveAdvertised() []error {
 
 // defaultControllerAddress returns what to advertise for a controller listener on all interfaces. For the first one, that
 // is the node's entry in controller.quorum.voters, by which the others know it. An empty host stands for the machine's name.
-func (n *Node) defaultControllerAddress(l Listener) (host string, port int) {
-	voters, _ := ParseVoters(n.List("controller.quorum.voters")) // deriveQuorum reports the error
+func (n *Node) defaultControllerAddress(l Listener, quorum []string) (host string, port int) {
+	voters, _ := ParseVoters(quorum) // deriveQuorum reports the error
 	for _, v := range voters {
 		if v.ID == n.NodeID && l.Name == n.ControllerListeners[0] && v.Host != "0.0.0.0" && v.Host != "::" {
 			return v.Host, v.Port
@@ -333,4 +333,36 @@ func (n *Node) listener(name string) *Listener {
 func sameInterface(a, b string) bool {
 	ipA, ipB := net.ParseIP(a), net.ParseIP(b)
 	return ipA == nil || ipB == nil || (ipA.To4() == nil) == (ipB.To4() == nil)
+}
+
+// LoadListeners returns a Node that has only its id and its listeners, for a tool that may be given
+// a part of a controller's configuration.
+func LoadListeners(id int32, properties map[string]string) (*Node, error) {
+	n := &Node{NodeID: id, ControllerListeners: splitList(Upper(properties["controller.listener.names"]))}
+	var listenersErr, advertisedErr error
+	n.Listeners, listenersErr = listenersIn(properties, "listeners")
+	n.AdvertisedListeners, advertisedErr = listenersIn(properties, "advertised.listeners")
+	if err := errors.Join(listenersErr, advertisedErr); err != nil {
+		return nil, err
+	}
+	for _, name := range n.ControllerListeners {
+		switch l := n.listener(name); {
+		case l == nil:
+			return nil, fmt.Errorf("listeners lacks the controller listener %s", name)
+		case l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::":
+			l.Host, l.Port = n.defaultControllerAddress(*l, splitList(properties["controller.quorum.voters"]))
+		}
+	}
+	return n, nil
+}
+
+func listenersIn(properties map[string]string, key string) (list []Listener, _ error) {
+	for _, item := range splitList(properties[key]) {
+		l, err := parseListener(item)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		list = append(list, l)
+	}
+	return list, nil
 }

@@ -1,11 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,7 +59,7 @@ func Unaddressed(s *command.Streams, cmd *cobra.Command) bool {
 	return s.AsKafka && len(command.GivenOf(cmd, "bootstrap-server", "bootstrap-controller")) == 0
 }
 
-// ParseBootstrap checks host:port[,host:port…]; an IPv6 address stands in brackets.
+// ParseBootstrap checks host:port[,host:port…]; an IPv6 address stands in brackets. An empty host is localhost.
 func ParseBootstrap(list string) ([]string, error) {
 	var seeds []string
 	for _, item := range strings.Split(list, ",") {
@@ -73,10 +73,10 @@ func ParseBootstrap(list string) ([]string, error) {
 			address = rest
 		}
 		host, port, err := net.SplitHostPort(address)
-		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n == 0 || host == "" {
+		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n == 0 {
 			return nil, fmt.Errorf("bootstrap address %q is invalid; write host:port", item)
 		}
-		seeds = append(seeds, net.JoinHostPort(host, port))
+		seeds = append(seeds, net.JoinHostPort(cmp.Or(host, "localhost"), port))
 	}
 	if len(seeds) == 0 {
 		return nil, errors.New("no bootstrap address resolves; check the host names")
@@ -94,7 +94,7 @@ func readProperties(file string, resolve bool) (map[string]string, error) {
 	if file == "" {
 		return map[string]string{}, nil
 	}
-	data, err := os.ReadFile(file)
+	data, err := readFileOrPipe(file)
 	if err != nil {
 		return nil, err
 	}
@@ -223,6 +223,17 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 		return nil, err
 	}
 	return a.followController(ctx, call, req, resp)
+}
+
+// AskOnce sends a request to the first seed, and does not try again.
+func (a *Client) AskOnce(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	resp, err := a.kgo.SeedBrokers()[0].Request(ctx, req)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("no response within %v", a.Timeout)
+	}
+	return resp, err
 }
 
 func (a *Client) askSeeds(ctx context.Context, call string, req kmsg.Request) (kmsg.Response, error) {

@@ -14,7 +14,7 @@ func TestParseBootstrap(t *testing.T) {
 		{"localhost", "error"},
 		{"localhost:0", "error"},
 		{"localhost:x", "error"},
-		{":9092", "error"},
+		{":9092", "localhost:9092"},
 		{"::1:9092", "error"},
 		{",", "error"},
 	} {

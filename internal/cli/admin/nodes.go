@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -127,7 +128,11 @@ func (a *Client) AskNode(ctx context.Context, id int32, call string, req kmsg.Re
 		}
 		a.nodes[id] = node
 	}
-	return node.Ask(ctx, call, req)
+	resp, err := node.Ask(ctx, call, req)
+	if errors.As(err, new(errTimedOut)) {
+		return nil, fmt.Errorf("%s timed out because node %d is not reachable at %s; start it, or check its advertised.listeners", call, id, node.Seeds[0])
+	}
+	return resp, err
 }
 
 // Exception is the name of the class that Kafka's clients throw for an error of the protocol: some tools print it

@@ -3,10 +3,10 @@ package nodes
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,29 +55,47 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 	} else if err != nil {
 		return fmt.Errorf("cannot fetch metadata from %s; check --bootstrap-server", strings.Join(a.Seeds, ", "))
 	}
-	brokers := answer.(*kmsg.MetadataResponse).Brokers
-	slices.SortFunc(brokers, func(x, y kmsg.MetadataResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })
-	for _, b := range brokers {
-		node := fmt.Sprintf("%s:%d (id: %d rack: %s isFenced: false)", b.Host, b.Port, b.NodeID, java.OrNull(b.Rack))
-		keys, err := apiVersionsOf(ctx, s, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), a.Props)
-		if err != nil {
-			fmt.Fprintf(s.Out, "%s -> ERROR: %v\n", node, err)
-			continue
-		}
-		fmt.Fprintf(s.Out, "%s -> (\n\t%s\n)\n", node, strings.Join(apiVersionLines(keys), ",\n\t"))
+	var brokers []kmsg.DescribeClusterResponseBroker
+	for _, b := range answer.(*kmsg.MetadataResponse).Brokers {
+		brokers = append(brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
-	return nil
+	slices.SortFunc(brokers, func(x, y kmsg.DescribeClusterResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })
+	return printVersions(ctx, a, brokers)
 }
 
-func apiVersionsOf(ctx context.Context, s *command.Streams, address string, props map[string]string) ([]kmsg.ApiVersionsResponseApiKey, error) {
-	a, err := admin.New(s, address, props)
+// printVersions asks all nodes at the same time, and each only once.
+func printVersions(ctx context.Context, seed *admin.Client, nodes []kmsg.DescribeClusterResponseBroker) error {
+	reports := make([]string, len(nodes))
+	var asking sync.WaitGroup
+	for i, n := range nodes {
+		asking.Go(func() { reports[i] = reportOn(ctx, seed, n) })
+	}
+	asking.Wait()
+	_, err := fmt.Fprint(seed.Out, strings.Join(reports, ""))
+	return err
+}
+
+// reportOn lists a node's versions, or says why it cannot be asked. That is no failure of the tool,
+// which often serves as the health check of the bootstrap broker alone.
+func reportOn(ctx context.Context, seed *admin.Client, n kmsg.DescribeClusterResponseBroker) string {
+	node := fmt.Sprintf("%s:%d (id: %d rack: %s isFenced: %t)", n.Host, n.Port, n.NodeID, java.OrNull(n.Rack), n.IsFenced)
+	keys, err := apiVersionsOf(ctx, seed, admin.AddressOf(n))
+	if err != nil {
+		return fmt.Sprintf("%s -> ERROR: %v\n", node, err)
+	}
+	return fmt.Sprintf("%s -> (\n\t%s\n)\n", node, strings.Join(apiVersionLines(keys), ",\n\t"))
+}
+
+func apiVersionsOf(ctx context.Context, seed *admin.Client, address string) ([]kmsg.ApiVersionsResponseApiKey, error) {
+	a, err := admin.New(seed.Streams, address, seed.Props)
 	if err != nil {
 		return nil, err
 	}
 	defer a.Close()
+	a.Timeout = min(seed.Timeout, versionsTimeout)
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", command.OttlaVersion()
-	answer, err := a.Ask(ctx, "apiVersions", req)
+	answer, err := a.AskOnce(ctx, req)
 	if err != nil {
 		return nil, err
 	}

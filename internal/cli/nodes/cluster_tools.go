@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -182,13 +181,5 @@ func clusterAPIVersions(ctx context.Context, c *clusterRun) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range cluster.Brokers {
-		keys, err := apiVersionsOf(ctx, c.Streams, admin.AddressOf(n), c.Props)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(c.Out, "%s:%d (id: %d rack: %s isFenced: %t) -> (\n\t%s\n)\n", n.Host, n.Port, n.NodeID, java.OrNull(n.Rack), n.IsFenced,
-			strings.Join(apiVersionLines(keys), ",\n\t"))
-	}
-	return nil
+	return printVersions(ctx, c.Client, cluster.Brokers)
 }

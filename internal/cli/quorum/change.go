@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
@@ -59,7 +60,7 @@ func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 	if !command.Given(cmd, "command-config") {
 		return errors.New("add-controller needs --command-config with the new controller's configuration file")
 	}
-	v, err := controllerToAdd(cmd, c.Props)
+	v, err := controllerToAdd(c.Props)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 }
 
 // controllerToAdd is the controller whose configuration was given.
-func controllerToAdd(cmd *cobra.Command, props map[string]string) (v voterset.Voter, err error) {
+func controllerToAdd(props map[string]string) (v voterset.Voter, err error) {
 	const valid = "; --command-config must be the new controller's own configuration"
 	text, ok := props["node.id"]
 	id, err := strconv.ParseInt(text, 10, 32)
@@ -111,9 +112,9 @@ func controllerToAdd(cmd *cobra.Command, props map[string]string) (v voterset.Vo
 		return v, errors.New("controller.listener.names is not set" + valid)
 	}
 	v.Key = voterset.ReplicaKey{ID: int32(id), DirectoryID: meta.DirectoryID}
-	cfg, err := loadConfig(command.Text(cmd, "command-config"))
+	cfg, err := config.LoadListeners(v.Key.ID, props)
 	if err != nil {
-		return v, err
+		return v, fmt.Errorf("%w%s", err, valid)
 	}
 	v.Endpoints = voterset.ControllerEndpoints(cfg)
 	return v, nil
