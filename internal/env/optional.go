@@ -8,6 +8,12 @@ type Sleeper interface {
 	Sleep(d time.Duration)
 }
 
+// Abandoner is a Queue that a test can leave without closing it, as when it kills a node.
+type Abandoner interface {
+	// OnAbandon registers fn, which frees what the GC cannot. It runs when no event of the queue will run again.
+	OnAbandon(fn func())
+}
+
 // FileWrapper is a File that adds something to the writes of another.
 type FileWrapper interface {
 	Unwrap() File

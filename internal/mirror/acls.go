@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/aclplan"
@@ -42,31 +43,29 @@ func (m *mirror) copiedACLs() (n int) {
 	return n
 }
 
-func (s *Service) readACLs(l *link, metadata *source.Metadata, done func(*aclplan.Source, error)) {
-	l.ACLs(metadata, func(all []acl.Binding, err error) {
-		done(aclplan.NewSource(all, s.img.Features.MetadataVersion().CIDRACLs()), err)
-	})
+func (s *Service) readACLs(tk *task.Task, l *link, metadata *source.Metadata) (*aclplan.Source, error) {
+	all, err := l.acls(tk, metadata)
+	return aclplan.NewSource(all, s.img.Features.MetadataVersion().CIDRACLs()), err
 }
 
 // addGroups adds the groups that match a pattern, have ACLs, and have offsets in a followed topic. It
 // leaves the others out, since a group of that name here may have nothing to do with the mirror.
-func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls *aclplan.Source, modes map[aclplan.Resource]aclplan.Mode, done func(error)) {
-	isFollowed := func(topic string) bool { return modes[aclplan.Topic(topic)] == aclplan.Follow }
-	l.Groups(metadata, pattern, func(groups []source.Group, listErr error) {
-		groups = slices.DeleteFunc(groups, func(g source.Group) bool {
-			r := aclplan.Group(g.ID)
-			return modes[r] != 0 || len(acls.Covering(r)) == 0
-		})
-		l.Commits(metadata, groups, false /* stable */, isFollowed, func(all map[string]source.Commits) {
-			errs := []error{listErr}
-			for _, g := range groups {
-				if errs = append(errs, all[g.ID].Err); len(all[g.ID].Offsets) > 0 {
-					modes[aclplan.Group(g.ID)] = aclplan.Follow
-				}
-			}
-			done(firstOf(errs))
-		})
+func addGroups(tk *task.Task, l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls *aclplan.Source, modes map[aclplan.Resource]aclplan.Mode) error {
+	groups, listErr := l.groups(tk, metadata, pattern)
+	groups = slices.DeleteFunc(groups, func(g source.Group) bool {
+		r := aclplan.Group(g.ID)
+		return modes[r] != 0 || len(acls.Covering(r)) == 0
 	})
+	isFollowed := func(topic string) bool { return modes[aclplan.Topic(topic)] == aclplan.Follow }
+	all := l.commits(tk, metadata, groups, false /* stable */, isFollowed)
+	errs := []error{listErr}
+	for _, g := range groups {
+		errs = append(errs, all[g.ID].Err)
+		if len(all[g.ID].Offsets) > 0 {
+			modes[aclplan.Group(g.ID)] = aclplan.Follow
+		}
+	}
+	return firstOf(errs)
 }
 
 // keptACLs returns the resources whose copies a promotion has taken out of the mirror's hands. A group's
@@ -100,11 +99,10 @@ func (m *mirror) keptACLs(local aclplan.Local) (modes map[aclplan.Resource]aclpl
 //
 // The changes rest on the copies as they were before the source was asked, so a slow round does not undo
 // a later one.
-func (m *mirror) copyACLs(l *link, metadata *source.Metadata, done func(isDenied bool, err error)) {
+func (m *mirror) copyACLs(tk *task.Task, l *link, metadata *source.Metadata) (isDenied bool, _ error) {
 	def, topics, pattern := m.def, m.topics, m.groupPattern
 	if !def.ACLs || def.Closed && !m.hasCopyingTopics() {
-		done(true, nil)
-		return
+		return true, nil
 	}
 	local := m.s.localACLs(def.ACLOwner)
 	modes, keepsGroups := m.keptACLs(local)
@@ -124,29 +122,22 @@ func (m *mirror) copyACLs(l *link, metadata *source.Metadata, done func(isDenied
 			modes[aclplan.ResourceOf(b)] = aclplan.Follow
 		}
 	}
-	m.s.readACLs(l, metadata, func(acls *aclplan.Source, err error) {
-		if err != nil {
-			done(false, err)
-			return
-		}
-		write := func(groupErr error) {
-			plan := acls.Narrow(modes)
-			m.writeACLs(def, topics, local.Changes(plan.Wanted, modes), func(err error) {
-				done(err == nil, firstOf(append([]error{err, groupErr}, plan.Problems...)))
-			})
-		}
-		if def.Groups == "" || keepsGroups {
-			write(nil)
-		} else {
-			addGroups(l, metadata, pattern, acls, modes, write)
-		}
-	})
+	acls, err := m.s.readACLs(tk, l, metadata)
+	if err != nil {
+		return false, err
+	}
+	var groupErr error
+	if def.Groups != "" && !keepsGroups {
+		groupErr = addGroups(tk, l, metadata, pattern, acls, modes)
+	}
+	plan := acls.Narrow(modes)
+	err = m.writeACLs(tk, def, topics, local.Changes(plan.Wanted, modes))
+	return err == nil, firstOf(append([]error{err, groupErr}, plan.Problems...))
 }
 
 // writeACLs makes changes in order, up to the first failure. Each names the entries of its topics, and
 // that of one which is being copied, so the controller refuses it after a seal.
-func (m *mirror) writeACLs(def mirrorledger.Definition, topics map[string]*topic, changes []mirrorledger.ACLChange, done func(error)) {
-	var steps []func(func(error))
+func (m *mirror) writeACLs(tk *task.Task, def mirrorledger.Definition, topics map[string]*topic, changes []mirrorledger.ACLChange) error {
 	for _, acls := range changes {
 		concerned := map[string]*topic{}
 		all := sortedValues(topics)
@@ -162,29 +153,24 @@ func (m *mirror) writeACLs(def mirrorledger.Definition, topics map[string]*topic
 		for _, t := range sortedValues(concerned) {
 			change.Topics = append(change.Topics, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &t.Topic})
 		}
-		steps = append(steps, func(next func(error)) {
-			m.s.write(change, func(err error) {
-				if err == nil {
-					m.logger.Info("Changed the mirror's copies of ACLs", "added", len(acls.Add), "removed", len(acls.Remove),
-						"first", slices.Concat(acls.Add, acls.Remove)[0].String())
-				}
-				next(err)
-			})
-		})
+		if err := m.s.write(tk, change); err != nil {
+			return err
+		}
+		m.logger.Info("Changed the mirror's copies of ACLs", "added", len(acls.Add), "removed", len(acls.Remove),
+			"first", slices.Concat(acls.Add, acls.Remove)[0].String())
 	}
-	inTurn(steps, done)
+	return nil
 }
 
 // dropACLs removes the copies that no promotion has kept, because nothing would revoke them any more. It
 // needs no source.
-func (m *mirror) dropACLs(done func(error)) {
+func (m *mirror) dropACLs(tk *task.Task) error {
 	if m.copiedACLs() == 0 {
-		done(nil)
-		return
+		return nil
 	}
 	local := m.s.localACLs(m.def.ACLOwner)
 	modes, _ := m.keptACLs(local)
-	m.writeACLs(m.def, m.topics, local.Changes(nil, modes), done)
+	return m.writeACLs(tk, m.def, m.topics, local.Changes(nil, modes))
 }
 
 // tickACLs has the lead broker drop the copies after --acls=false.
@@ -193,27 +179,28 @@ func (m *mirror) tickACLs() {
 	case !m.s.isLead():
 		m.setProblem("acls", nil)
 	case !m.def.ACLs && m.unreadable == nil && m.droppingACLs.begin(m.s.Env.Monotonic()):
-		m.dropACLs(func(err error) {
+		m.s.tasks.Go(func(tk *task.Task) {
+			m.setProblem("acls", m.dropACLs(tk))
 			m.droppingACLs.isRunning = false
-			m.setProblem("acls", err)
 		})
 	}
 }
 
-// copyACLs is the step that copies the ACLs once more.
-func (p *promotion) copyACLs(next func(error)) {
+// copyACLs copies the ACLs once more.
+func (p *promotion) copyACLs() error {
 	if p.metadata == nil {
-		next(nil)
-		return
+		return nil
 	}
-	p.m.copyACLs(p.link, p.metadata, func(_ bool, err error) { next(err) })
+	_, err := p.m.copyACLs(p.tk, p.link, p.metadata)
+	return err
 }
 
 // planACLs checks that a definition's ACLs can be copied, and lists them. fresh are the topics that it adds.
-func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def mirrorledger.Definition, fresh []string, plan *mirrorapi.Plan, done func(error)) {
+func (s *Service) planACLs(
+	tk *task.Task, name string, l *link, metadata *source.Metadata, def mirrorledger.Definition, fresh []string,
+) (*mirrorapi.PlannedACLs, error) {
 	if !def.ACLs {
-		done(nil)
-		return
+		return nil, nil
 	}
 	if m := s.mirrors[name]; m != nil {
 		fresh = slices.Concat(fresh, namesOf(m.topicsIn(mirrorledger.Copying)))
@@ -222,22 +209,16 @@ func (s *Service) planACLs(name string, l *link, metadata *source.Metadata, def 
 	for _, topic := range fresh {
 		modes[aclplan.Topic(topic)] = aclplan.Follow
 	}
-	s.readACLs(l, metadata, func(acls *aclplan.Source, err error) {
-		list := func(err error) {
-			narrowed := acls.Narrow(modes)
-			leftOut := slices.DeleteFunc(acls.All, func(b acl.Binding) bool { return narrowed.Used[b] })
-			plan.ACLs = &mirrorapi.PlannedACLs{
-				Copies: len(narrowed.Wanted), FirstCopies: aclTexts(slices.SortedFunc(maps.Keys(narrowed.Wanted), aclplan.Compare)),
-				LeftOut: len(leftOut), FirstLeftOut: aclTexts(leftOut),
-			}
-			done(firstOf(append([]error{err}, narrowed.Problems...)))
-		}
-		if pattern, _ := mirrorledger.Pattern(def.Groups); err != nil || def.Groups == "" {
-			list(err)
-		} else {
-			addGroups(l, metadata, pattern, acls, modes, list)
-		}
-	})
+	acls, err := s.readACLs(tk, l, metadata)
+	if pattern, _ := mirrorledger.Pattern(def.Groups); err == nil && def.Groups != "" {
+		err = addGroups(tk, l, metadata, pattern, acls, modes)
+	}
+	narrowed := acls.Narrow(modes)
+	leftOut := slices.DeleteFunc(acls.All, func(b acl.Binding) bool { return narrowed.Used[b] })
+	return &mirrorapi.PlannedACLs{
+		Copies: len(narrowed.Wanted), FirstCopies: aclTexts(slices.SortedFunc(maps.Keys(narrowed.Wanted), aclplan.Compare)),
+		LeftOut: len(leftOut), FirstLeftOut: aclTexts(leftOut),
+	}, firstOf(append([]error{err}, narrowed.Problems...))
 }
 
 func aclTexts(all []acl.Binding) (texts []string) {

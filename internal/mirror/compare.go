@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -27,6 +28,7 @@ const (
 // attempt at a promotion needs, and compare_warnings.go the rest.
 type reading struct {
 	m     *mirror
+	tk    *task.Task
 	named []string // sorted; none means the whole mirror
 	def   mirrorledger.Definition
 	link  *link
@@ -42,9 +44,9 @@ type reading struct {
 	deferred map[string]map[string]string
 }
 
-func (m *mirror) newReading(named []string, purpose cutover.Purpose, quietMs int64) *reading {
+func (m *mirror) newReading(tk *task.Task, named []string, purpose cutover.Purpose, quietMs int64) *reading {
 	r := &reading{
-		m: m, named: slices.Sorted(slices.Values(named)), def: m.def, link: m.link, deferred: map[string]map[string]string{},
+		m: m, tk: tk, named: slices.Sorted(slices.Values(named)), def: m.def, link: m.link, deferred: map[string]map[string]string{},
 		clusters: cutover.Clusters{Mirror: m.name, Purpose: purpose, IsClosed: m.def.Closed, IsThrottled: m.def.Throttle > 0, QuietMs: quietMs, OffsetsAgeMs: -1},
 	}
 	r.topics = slices.DeleteFunc(sortedValues(m.topics), func(t *topic) bool { return !r.isNamed(t.name) })
@@ -55,30 +57,41 @@ func (m *mirror) newReading(named []string, purpose cutover.Purpose, quietMs int
 func (s *Service) Plan(req mirrorapi.Cutover, done func(mirrorapi.Comparison, error)) {
 	s.queue.Post("plan", func() {
 		s.applyLatest()
-		s.plan(req, done)
+		s.tasks.Go(func(tk *task.Task) { done(s.plan(tk, req)) })
 	})
 }
 
-func (s *Service) plan(req mirrorapi.Cutover, done func(mirrorapi.Comparison, error)) {
+func (s *Service) plan(tk *task.Task, req mirrorapi.Cutover) (mirrorapi.Comparison, error) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
-		done(mirrorapi.Comparison{}, err)
-		return
+		return mirrorapi.Comparison{}, err
 	}
 	purpose := cutover.Planning
 	if req.Force {
 		purpose = cutover.FailingOver
 	}
-	r := m.newReading(req.Topics, purpose, req.QuietMs)
-	steps := []func(func(error)){
-		func(next func(error)) { next(r.checkNames()) },
-		r.readMetadata,
-		func(next func(error)) { r.survey(func(_ survey, err error) { next(err) }) },
-		r.readTopics, r.readGroups, r.readWarnings,
+	r := m.newReading(tk, req.Topics, purpose, req.QuietMs)
+	err = r.readAll()
+	return mirrorapi.Comparison{Findings: cutover.Compare(&r.clusters), Groups: append([]mirrorapi.Group{}, r.clusters.Groups...)}, err
+}
+
+// readAll reads what a plan compares.
+func (r *reading) readAll() error {
+	if err := r.checkNames(); err != nil {
+		return err
 	}
-	inTurn(steps, func(err error) {
-		done(mirrorapi.Comparison{Findings: cutover.Compare(&r.clusters), Groups: append([]mirrorapi.Group{}, r.clusters.Groups...)}, err)
-	})
+	if err := r.readMetadata(); err != nil {
+		return err
+	}
+	if _, err := r.survey(); err != nil {
+		return err
+	}
+	if err := r.readTopics(); err != nil {
+		return err
+	}
+	r.readGroups()
+	r.readWarnings()
+	return nil
 }
 
 func (r *reading) isNamed(topic string) bool {
@@ -104,7 +117,7 @@ func (r *reading) checkNames() error {
 }
 
 // readMetadata leaves the reason in r.clusters if the source cannot be read.
-func (r *reading) readMetadata(next func(error)) {
+func (r *reading) readMetadata() error {
 	c := &r.clusters
 	c.UnreadRemedy = "restore the connection, or use ottla mirror failover --mirror " + r.m.name
 	switch {
@@ -115,27 +128,24 @@ func (r *reading) readMetadata(next func(error)) {
 	case r.link == nil:
 		c.Unread = fmt.Sprintf("broker %d is not connected to it", r.m.s.Config.NodeID)
 	default:
-		r.link.Metadata(nil, func(metadata *source.Metadata, err error) {
-			r.metadata, c.Unread = metadata, errorText(err)
-			next(r.checkNames())
-		})
-		return
+		metadata, err := r.link.metadata(r.tk, nil)
+		r.metadata = metadata
+		c.Unread = errorText(err)
+		return r.checkNames()
 	}
-	next(nil)
+	return nil
 }
 
 // survey finds the changes that the topics need, and notes why any cannot follow the source.
-func (r *reading) survey(done func(survey, error)) {
+func (r *reading) survey() (survey, error) {
 	if r.metadata == nil {
-		done(survey{}, nil)
-		return
+		return survey{}, nil
 	}
 	fresh := slices.DeleteFunc(r.m.freshTopics(r.metadata), func(name string) bool { return !r.isNamed(name) })
 	copying := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return t.Phase != mirrorledger.Copying })
-	r.m.s.surveyTopics(r.m.name, r.def, r.link, r.metadata, fresh, copying, func(found survey, err error) {
-		r.problems = found.problems
-		done(found, err)
-	})
+	found, err := r.m.s.surveyTopics(r.tk, r.m.name, r.def, r.link, r.metadata, fresh, copying)
+	r.problems = found.problems
+	return found, err
 }
 
 // atSource returns the topics that the source still has.
@@ -144,59 +154,40 @@ func (r *reading) atSource() []*topic {
 }
 
 // readEnds returns the source's high watermarks and log end offsets, with the reason why it lacks some.
-func (r *reading) readEnds(topics []*topic, done func(highWatermarks, logEnds map[source.Partition]int64, err error)) {
+func (r *reading) readEnds(topics []*topic) (highWatermarks, logEnds map[source.Partition]int64, _ error) {
 	partitions := partitionsOf(topics, r.metadata)
-	r.link.Offsets(r.metadata, partitions, source.Latest, func(highWatermarks map[source.Partition]int64, err error) {
-		r.link.LogEnds(r.metadata, partitions, func(logEnds map[source.Partition]int64, endErr error) {
-			done(highWatermarks, logEnds, cmp.Or(err, endErr))
-		})
-	})
+	highWatermarks, err := r.link.offsets(r.tk, r.metadata, partitions, source.Latest)
+	logEnds, endErr := r.link.logEnds(r.tk, r.metadata, partitions)
+	return highWatermarks, logEnds, cmp.Or(err, endErr)
 }
 
 // readTopics reads the source first, so that a partition which has as much is complete.
-func (r *reading) readTopics(next func(error)) {
+func (r *reading) readTopics() (err error) {
 	var endErr error
 	var settings map[string]source.Settings
-	steps := []func(func(error)){
-		func(next func(error)) {
-			r.readEnds(r.atSource(), func(highWatermarks, logEnds map[source.Partition]int64, err error) {
-				r.highWatermarks, r.logEnds, endErr = highWatermarks, logEnds, err
-				next(nil)
-			})
-		},
-		func(next func(error)) {
-			recreated := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return !t.isRecreated(r.metadata) })
-			r.link.Offsets(r.metadata, partitionsOf(recreated, r.metadata), source.Latest, func(ends map[source.Partition]int64, _ error) {
-				r.recreatedEnds = ends // a partition without one does not count as empty
-				next(nil)
-			})
-		},
-		func(next func(error)) {
-			shrunk := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return len(r.metadata.Topics[t.name].ShrunkISRs) == 0 })
-			r.link.Settings(r.metadata, namesOf(shrunk), []string{minISRSetting}, func(all map[string]source.Settings, err error) {
-				settings = all
-				next(err)
-			})
-		},
+	if r.metadata != nil {
+		r.highWatermarks, r.logEnds, endErr = r.readEnds(r.atSource())
+		recreated := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return !t.isRecreated(r.metadata) })
+		// A partition without an end does not count as empty.
+		r.recreatedEnds, _ = r.link.offsets(r.tk, r.metadata, partitionsOf(recreated, r.metadata), source.Latest)
+		shrunk := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return len(r.metadata.Topics[t.name].ShrunkISRs) == 0 })
+		if settings, err = r.link.settings(r.tk, r.metadata, namesOf(shrunk), []string{minISRSetting}); err != nil {
+			return err
+		}
 	}
-	if r.metadata == nil {
-		steps = nil
+	status := r.m.s.gather(r.tk, r.m.name, r.named)
+	for _, t := range r.topics {
+		r.clusters.Topics = append(r.clusters.Topics, r.describeTopic(t, status, settings[t.name], endErr))
 	}
-	inTurn(append(steps, func(next func(error)) {
-		r.m.s.gather(r.m.name, r.named, func(status clusterStatus) {
-			for _, t := range r.topics {
-				r.clusters.Topics = append(r.clusters.Topics, r.describeTopic(t, status, settings[t.name], endErr))
-			}
-			if r.clusters.Topics = append(r.clusters.Topics, r.uncopiedTopics()...); r.def.Groups != "" {
-				r.clusters.OffsetsAgeMs = status.offsetsAgeMs
-			}
-			r.clusters.Reserved = r.reservedTopics()
-			if r.clusters.Purpose != cutover.Promoting { // the partitions of that broker count as offline
-				status.err = nil
-			}
-			next(status.err)
-		})
-	}), next)
+	r.clusters.Topics = append(r.clusters.Topics, r.uncopiedTopics()...)
+	if r.def.Groups != "" {
+		r.clusters.OffsetsAgeMs = status.offsetsAgeMs
+	}
+	r.clusters.Reserved = r.reservedTopics()
+	if r.clusters.Purpose != cutover.Promoting { // the partitions of a broker that has not responded count as offline
+		return nil
+	}
+	return status.err
 }
 
 func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.Settings, endErr error) cutover.Topic {
@@ -308,32 +299,27 @@ func (m *mirror) entryOf(name string) *mirrorledger.Topic {
 	return nil
 }
 
-// readGroups has every coordinator report its groups. For a promotion, it copies their offsets first.
-func (r *reading) readGroups(next func(error)) {
+// readGroups has every coordinator report its groups. For a promotion, it copies their offsets first. It retries
+// only for a plan, since a promotion makes another attempt.
+func (r *reading) readGroups() {
 	if r.metadata == nil || r.def.Groups == "" || len(r.topics) == 0 {
-		next(nil)
 		return
 	}
-	q := mirrorapi.Query{Mirror: r.m.name, Topics: namesOf(r.topics), Offset: r.m.s.img.Provenance.Offset, Round: mirrorapi.ReportOnly}
+	s := r.m.s
+	q := mirrorapi.Query{Mirror: r.m.name, Topics: namesOf(r.topics), Offset: s.img.Provenance.Offset, Round: mirrorapi.ReportOnly}
 	if r.clusters.Purpose == cutover.Promoting {
 		q.Round = mirrorapi.CopyAndReport
 	}
-	r.askGroups(q, r.m.s.Env.Monotonic()+planPatience, next)
-}
-
-// askGroups retries for a plan until the deadline. A promotion makes another attempt instead.
-func (r *reading) askGroups(q mirrorapi.Query, deadline time.Duration, next func(error)) {
-	s := r.m.s
-	s.askCoordinators(q, copyGroupsTimeout, func(result mirrorapi.CopiedGroups, err error) {
-		if err != nil && r.clusters.Purpose == cutover.Planning && s.Env.Monotonic() < deadline {
-			s.queue.After(planRetry, "compare groups", func() { r.askGroups(q, deadline, next) })
-			return
-		}
-		// No broker would list the groups of such a partition.
-		if t := r.metadata.Topics[offsetsTopic]; t != nil && slices.ContainsFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }) {
-			err = cmp.Or(err, fmt.Errorf("a partition of the source's %s has no leader", offsetsTopic))
-		}
-		r.clusters.Groups, r.clusters.GroupsUnread = result.Groups, errorText(err)
-		next(nil)
-	})
+	deadline := s.Env.Monotonic() + planPatience
+	result, err := s.askCoordinators(r.tk, q, copyGroupsTimeout)
+	for err != nil && r.clusters.Purpose == cutover.Planning && s.Env.Monotonic() < deadline {
+		r.tk.Pause(planRetry, "compare groups")
+		result, err = s.askCoordinators(r.tk, q, copyGroupsTimeout)
+	}
+	// No broker would list the groups of such a partition.
+	if t := r.metadata.Topics[offsetsTopic]; t != nil && slices.ContainsFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }) {
+		err = cmp.Or(err, fmt.Errorf("a partition of the source's %s has no leader", offsetsTopic))
+	}
+	r.clusters.Groups = result.Groups
+	r.clusters.GroupsUnread = errorText(err)
 }

@@ -16,19 +16,23 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/aclplan"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/source"
-	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // readWarnings reads what is too costly for each attempt at a promotion. Only an unreadable remote tier
 // blocks one. It never fails: the comparison reports what is unknown.
-func (r *reading) readWarnings(done func(error)) {
-	reads := []func(func()){r.readExpiry}
-	if r.metadata != nil && slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != mirrorledger.Promoted }) {
-		reads = append(reads, r.readStarts, r.readSettings, r.readGroupSettings, r.readUsers, r.readQuotas, r.readACLs)
+func (r *reading) readWarnings() {
+	r.readExpiry()
+	if r.metadata == nil || !slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != mirrorledger.Promoted }) {
+		return
 	}
-	source.Each(len(reads), 1, func(i int, next func(error)) { reads[i](func() { next(nil) }) }, done)
+	r.readStarts()
+	r.readSettings()
+	r.readGroupSettings()
+	r.readUsers()
+	r.readQuotas()
+	r.readACLs()
 }
 
 func (r *reading) noteUnchecked(remedy, format string, args ...any) {
@@ -50,62 +54,56 @@ func whyUnread(err error, operation string) string {
 	return errorText(err)
 }
 
-func (r *reading) readExpiry(done func()) {
-	r.m.s.gatherWith(mirrorapi.Query{Mirror: r.m.name, Topics: r.named, Expiry: true}, func(status clusterStatus) {
-		for i, t := range r.topics {
-			for j, p := range status.of(t) {
-				described := &r.clusters.Topics[i].Destination[j]
-				described.Expiry = p.Expiry
-				described.TierError = p.TierError
-				if p.State == mirrorapi.Offline && described.State != mirrorapi.Offline && r.m.s.isTiered(t.name) {
-					described.TierError = "its leader has not finished the check"
-				}
+func (r *reading) readExpiry() {
+	status := r.m.s.gatherWith(r.tk, mirrorapi.Query{Mirror: r.m.name, Topics: r.named, Expiry: true})
+	for i, t := range r.topics {
+		for j, p := range status.of(t) {
+			described := &r.clusters.Topics[i].Destination[j]
+			described.Expiry = p.Expiry
+			described.TierError = p.TierError
+			if p.State == mirrorapi.Offline && described.State != mirrorapi.Offline && r.m.s.isTiered(t.name) {
+				described.TierError = "its leader has not finished the check"
 			}
 		}
-		done()
-	})
+	}
 }
 
-func (r *reading) readStarts(done func()) {
-	r.link.Offsets(r.metadata, partitionsOf(r.atSource(), r.metadata), source.Earliest, func(starts map[source.Partition]int64, err error) {
-		if err != nil {
-			r.noteUnchecked("try again", "the log start offsets were not compared: %v", err)
+func (r *reading) readStarts() {
+	starts, err := r.link.offsets(r.tk, r.metadata, partitionsOf(r.atSource(), r.metadata), source.Earliest)
+	if err != nil {
+		r.noteUnchecked("try again", "the log start offsets were not compared: %v", err)
+	}
+	for _, t := range r.clusters.Topics {
+		for i := range t.Source {
+			t.Source[i].Start = offsetOf(starts, source.Partition{Topic: t.Name, Index: int32(i)})
 		}
-		for _, t := range r.clusters.Topics {
-			for i := range t.Source {
-				t.Source[i].Start = offsetOf(starts, source.Partition{Topic: t.Name, Index: int32(i)})
-			}
-		}
-		done()
-	})
+	}
 }
 
-func (r *reading) readSettings(done func()) {
+func (r *reading) readSettings() {
 	s := r.m.s
 	copying := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return t.Phase == mirrorledger.Promoted })
-	r.link.Settings(r.metadata, namesOf(copying), nil /* keys */, func(all map[string]source.Settings, err error) {
-		if err != nil {
-			r.noteUncheckedSettings("try again", "the topics' settings were not compared: "+err.Error())
-		}
-		for i := range r.clusters.Topics {
-			t := &r.clusters.Topics[i]
-			theirs, ours := all[t.Name], s.img.Configs.Topic(s.Config, t.Name)
-			r.deferred[t.Name] = map[string]string{}
-			for _, key := range slices.Sorted(maps.Keys(theirs.Values)) {
-				_, isOwn := theirs.Own[key]
-				setting := newSetting(config.ScopeTopic, key, theirs.Values[key], isOwn)
-				if config.Lookup(config.ScopeTopic, key) != nil {
-					setting.Destination, _ = ours.Lookup(key)
-				}
-				if _, isSet := s.img.Configs.Get(image.ResourceTopic, t.Name)[key]; isOwn && !isSet && isDeferred(key, setting.Source) {
-					r.deferred[t.Name][key] = setting.Source
-				} else if isComparable(setting) {
-					t.Settings = append(t.Settings, setting)
-				}
+	all, err := r.link.settings(r.tk, r.metadata, namesOf(copying), nil /* keys */)
+	if err != nil {
+		r.noteUncheckedSettings("try again", "the topics' settings were not compared: "+err.Error())
+	}
+	for i := range r.clusters.Topics {
+		t := &r.clusters.Topics[i]
+		theirs, ours := all[t.Name], s.img.Configs.Topic(s.Config, t.Name)
+		r.deferred[t.Name] = map[string]string{}
+		for _, key := range slices.Sorted(maps.Keys(theirs.Values)) {
+			_, isOwn := theirs.Own[key]
+			setting := newSetting(config.ScopeTopic, key, theirs.Values[key], isOwn)
+			if config.Lookup(config.ScopeTopic, key) != nil {
+				setting.Destination, _ = ours.Lookup(key)
+			}
+			if _, isSet := s.img.Configs.Get(image.ResourceTopic, t.Name)[key]; isOwn && !isSet && isDeferred(key, setting.Source) {
+				r.deferred[t.Name][key] = setting.Source
+			} else if isComparable(setting) {
+				t.Settings = append(t.Settings, setting)
 			}
 		}
-		done()
-	})
+	}
 }
 
 func newSetting(scope config.Scope, key, value string, isOwn bool) cutover.Setting {
@@ -127,29 +125,26 @@ func isComparable(s cutover.Setting) bool {
 	return s.IsOwn || slices.Contains(mirrorledger.OverrideSettings, s.Key)
 }
 
-func (r *reading) readGroupSettings(done func()) {
+func (r *reading) readGroupSettings() {
 	if r.def.Groups == "" {
 		r.noteUnchecked("to copy them, run ottla mirror alter --mirror "+r.m.name+" --groups", "the mirror copies no groups, so none was compared")
-		done()
 		return
 	}
-	r.link.GroupSettings(r.metadata, r.m.groupPattern, func(all map[string]map[string]string, err error) {
-		if err != nil {
-			r.noteUncheckedSettings("grant DescribeConfigs on the groups to the mirror's user", "not all groups' settings were compared: "+err.Error())
-		}
-		for _, id := range slices.Sorted(maps.Keys(all)) {
-			g, ours := cutover.GroupSettings{Group: id}, r.m.s.img.Configs.Get(image.ResourceGroup, id)
-			for _, key := range slices.Sorted(maps.Keys(all[id])) {
-				setting := newSetting(config.ScopeGroup, key, all[id][key], true /* isOwn */)
-				if value, isSet := ours[key]; isSet {
-					setting.Destination, _ = parseSetting(config.ScopeGroup, key, value)
-				}
-				g.Settings = append(g.Settings, setting)
+	all, err := r.link.groupSettings(r.tk, r.metadata, r.m.groupPattern)
+	if err != nil {
+		r.noteUncheckedSettings("grant DescribeConfigs on the groups to the mirror's user", "not all groups' settings were compared: "+err.Error())
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		g, ours := cutover.GroupSettings{Group: id}, r.m.s.img.Configs.Get(image.ResourceGroup, id)
+		for _, key := range slices.Sorted(maps.Keys(all[id])) {
+			setting := newSetting(config.ScopeGroup, key, all[id][key], true /* isOwn */)
+			if value, isSet := ours[key]; isSet {
+				setting.Destination, _ = parseSetting(config.ScopeGroup, key, value)
 			}
-			r.clusters.GroupSettings = append(r.clusters.GroupSettings, g)
+			g.Settings = append(g.Settings, setting)
 		}
-		done()
-	})
+		r.clusters.GroupSettings = append(r.clusters.GroupSettings, g)
+	}
 }
 
 func credentialItem(user string, mechanism int8) cutover.Item {
@@ -160,18 +155,16 @@ func credentialItem(user string, mechanism int8) cutover.Item {
 	}
 }
 
-func (r *reading) readUsers(done func()) {
-	r.link.Credentials(r.metadata, func(all []source.Credential, err error) {
-		users := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}
-		for _, c := range all {
-			users.Source = append(users.Source, credentialItem(c.User, c.Mechanism))
-		}
-		for c := range r.m.s.img.Scram.All() {
-			users.Destination[credentialItem(c.Name, c.Mechanism).Text] = true
-		}
-		r.clusters.Users = users
-		done()
-	})
+func (r *reading) readUsers() {
+	all, err := r.link.credentials(r.tk, r.metadata)
+	users := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}
+	for _, c := range all {
+		users.Source = append(users.Source, credentialItem(c.User, c.Mechanism))
+	}
+	for c := range r.m.s.img.Scram.All() {
+		users.Destination[credentialItem(c.Name, c.Mechanism).Text] = true
+	}
+	r.clusters.Users = users
 }
 
 func quotaItem(entity []image.QuotaEntity, key string, value float64) cutover.Item {
@@ -188,26 +181,24 @@ func quotaItem(entity []image.QuotaEntity, key string, value float64) cutover.It
 	return item
 }
 
-func (r *reading) readQuotas(done func()) {
-	r.link.Quotas(r.metadata, func(all []protocol.DescribeClientQuotasResponseEntryData, err error) {
-		quotas := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "DescribeConfigs")}
-		for _, q := range all {
-			var entity []image.QuotaEntity
-			for _, part := range q.Entity {
-				entity = append(entity, image.QuotaEntity{Type: part.EntityType, Name: part.EntityName})
-			}
-			for _, v := range q.Values {
-				quotas.Source = append(quotas.Source, quotaItem(entity, v.Key, v.Value))
-			}
+func (r *reading) readQuotas() {
+	all, err := r.link.quotas(r.tk, r.metadata)
+	quotas := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "DescribeConfigs")}
+	for _, q := range all {
+		var entity []image.QuotaEntity
+		for _, part := range q.Entity {
+			entity = append(entity, image.QuotaEntity{Type: part.EntityType, Name: part.EntityName})
 		}
-		for q := range r.m.s.img.ClientQuotas.All() {
-			for key, value := range q.Values {
-				quotas.Destination[quotaItem(q.Entity, key, value).Text] = true
-			}
+		for _, v := range q.Values {
+			quotas.Source = append(quotas.Source, quotaItem(entity, v.Key, v.Value))
 		}
-		r.clusters.Quotas = quotas
-		done()
-	})
+	}
+	for q := range r.m.s.img.ClientQuotas.All() {
+		for key, value := range q.Values {
+			quotas.Destination[quotaItem(q.Entity, key, value).Text] = true
+		}
+	}
+	r.clusters.Quotas = quotas
 }
 
 func aclItem(b acl.Binding) cutover.Item {
@@ -228,27 +219,26 @@ func aclItem(b acl.Binding) cutover.Item {
 }
 
 // readACLs leaves out the ACLs that the mirror's copies stand for.
-func (r *reading) readACLs(done func()) {
-	r.m.s.readACLs(r.link, r.metadata, func(theirs *aclplan.Source, err error) {
-		if errors.Is(err, source.ErrNoAuthorizer) {
-			err = nil
-		} else if errors.Is(err, source.ErrClusterDenied) {
-			r.noteUnchecked("check the groups in ottla mirror plan --json, or grant that user Describe on the cluster",
-				"the source does not list the groups that the mirror's user may not describe, so some may never have been copied")
+func (r *reading) readACLs() {
+	theirs, err := r.m.s.readACLs(r.tk, r.link, r.metadata)
+	if errors.Is(err, source.ErrNoAuthorizer) {
+		err = nil
+	} else if errors.Is(err, source.ErrClusterDenied) {
+		r.noteUnchecked("check the groups in ottla mirror plan --json, or grant that user Describe on the cluster",
+			"the source does not list the groups that the mirror's user may not describe, so some may never have been copied")
+	}
+	acls, modes := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}, map[aclplan.Resource]aclplan.Mode{}
+	for b, isCopy := range r.m.s.localACLs(r.def.ACLOwner) {
+		acls.Destination[aclItem(b).Text] = true
+		if isCopy {
+			modes[aclplan.ResourceOf(b)] = aclplan.Follow
 		}
-		acls, modes := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}, map[aclplan.Resource]aclplan.Mode{}
-		for b, isCopy := range r.m.s.localACLs(r.def.ACLOwner) {
-			if acls.Destination[aclItem(b).Text] = true; isCopy {
-				modes[aclplan.ResourceOf(b)] = aclplan.Follow
-			}
+	}
+	copied := theirs.Narrow(modes).Used
+	for _, b := range theirs.All {
+		if !copied[b] {
+			acls.Source = append(acls.Source, aclItem(b))
 		}
-		copied := theirs.Narrow(modes).Used
-		for _, b := range theirs.All {
-			if !copied[b] {
-				acls.Source = append(acls.Source, aclItem(b))
-			}
-		}
-		r.clusters.ACLs = acls
-		done()
-	})
+	}
+	r.clusters.ACLs = acls
 }

@@ -30,7 +30,7 @@ func (p *partition) cutFurther(fetched record.Batch) bool {
 	entry.Cuts, entry.HasOldOffsets, entry.CreatedMs = slices.Clone(entry.Cuts), true, 0
 	entry.Cuts[p.name.Index] = mirrorledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from, SourceEpoch: cut.SourceEpoch}
 	p.fail(fmt.Errorf("the records here differ from the source's before offset %d; setting aside those from offset %d on", p.end, offset))
-	p.m.write(p.m.def, []mirrorledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) {}) // the next comparison retries
+	p.storeEntry(entry, func() {}) // the next comparison retries
 	return true
 }
 

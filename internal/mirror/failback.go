@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -21,6 +22,7 @@ const maxFailbackEntryBytes = 14 << 10
 // failback turns topics of this cluster into mirror topics of the source that was promoted from them.
 type failback struct {
 	s        *Service
+	tk       *task.Task
 	mirror   string
 	topics   []string // sorted
 	link     *link
@@ -35,33 +37,41 @@ type failback struct {
 }
 
 // plan finds the changes. It changes nothing.
-func (f *failback) plan(done func(error)) {
+func (f *failback) plan(l *link, metadata *source.Metadata, ancestors lineage) (err error) {
 	if len(f.topics) == 0 {
-		done(nil)
-		return
+		return nil
 	}
+	f.link = l
+	f.metadata = metadata
+	f.lineage = ancestors
 	f.origins = map[string][]mirrorapi.Origin{}
 	for _, name := range f.topics {
 		if err := f.readOrigins(name); err != nil {
-			done(err)
-			return
+			return err
 		}
 	}
-	inTurn([]func(func(error)){f.readSettings, f.readRetained, f.gatherTails, f.planChanges}, done)
-}
-
-func (f *failback) readSettings(done func(error)) {
-	f.link.Settings(f.metadata, f.topics, slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings), func(all map[string]source.Settings, err error) {
-		f.settings = all
-		done(err)
-	})
+	if f.settings, err = l.settings(f.tk, metadata, f.topics, slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings)); err != nil {
+		return err
+	}
+	if err := f.readRetained(); err != nil {
+		return err
+	}
+	if err := f.gatherTails(); err != nil {
+		return err
+	}
+	for _, name := range f.topics {
+		if err := f.planChange(name, f.settings[name]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readRetained finds each partition's first record that has not expired at the source. The two clusters delete expired
 // records at different times, so only a later one counts as missing here.
-func (f *failback) readRetained(done func(error)) {
+func (f *failback) readRetained() error {
 	const width = 16
-	source.Each(len(f.topics), width, func(i int, next func(error)) {
+	return task.Parallel(f.tk, len(f.topics), width, func(tk *task.Task, i int) error {
 		name := f.topics[i]
 		origins, settings, since := f.origins[name], f.settings[name].Values, source.Earliest
 		if ms, err := strconv.ParseInt(settings["retention.ms"], 10, 64); err == nil && ms >= 0 && strings.Contains(settings["cleanup.policy"], "delete") {
@@ -71,15 +81,14 @@ func (f *failback) readRetained(done func(error)) {
 		for i := range partitions {
 			partitions[i] = source.Partition{Topic: name, Index: int32(i)}
 		}
-		f.link.Offsets(f.metadata, partitions, since, func(offsets map[source.Partition]int64, err error) {
-			for p, offset := range offsets {
-				if p.Topic == name && p.Index >= 0 && int(p.Index) < len(origins) {
-					origins[p.Index].Retained = offset
-				}
+		offsets, err := f.link.offsets(tk, f.metadata, partitions, since)
+		for p, offset := range offsets {
+			if p.Topic == name && p.Index >= 0 && int(p.Index) < len(origins) {
+				origins[p.Index].Retained = offset
 			}
-			next(err)
-		})
-	}, done)
+		}
+		return err
+	})
 }
 
 // readOrigins checks that the source's topic was promoted from the local one, and notes where.
@@ -116,19 +125,18 @@ func (f *failback) readOrigins(name string) error {
 }
 
 // gatherTails asks every replica that is up. One that is down checks its own log when it returns.
-func (f *failback) gatherTails(done func(error)) {
+func (f *failback) gatherTails() error {
 	s := f.s
 	f.tails = map[source.Partition][]mirrorapi.Tail{}
 	q, brokers := mirrorapi.Query{Origins: f.origins, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
-	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status mirrorapi.Status, err error) {
-			for _, tail := range status.Tails {
-				name := source.Partition{Topic: tail.Topic, Index: tail.Partition}
-				f.tails[name] = append(f.tails[name], tail)
-			}
-			next(err)
-		})
-	}, done)
+	return task.Parallel(f.tk, len(brokers), len(brokers), func(tk *task.Task, i int) error {
+		status, err := askBroker[mirrorapi.Status](tk, s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout)
+		for _, tail := range status.Tails {
+			name := source.Partition{Topic: tail.Topic, Index: tail.Partition}
+			f.tails[name] = append(f.tails[name], tail)
+		}
+		return err
+	})
 }
 
 // tails describes this broker's replicas of topics that are to fail back.
@@ -174,16 +182,6 @@ func (s *Service) tails(origins map[string][]mirrorapi.Origin) (tails []mirrorap
 // gives up may have made its cleaner remove them.
 func needsWholeCopy(tail mirrorapi.Tail, common, firstOpen int64) bool {
 	return tail.LacksStart || tail.End > common && tail.CompactedTo > firstOpen
-}
-
-func (f *failback) planChanges(done func(error)) {
-	for _, name := range f.topics {
-		if err := f.planChange(name, f.settings[name]); err != nil {
-			done(err)
-			return
-		}
-	}
-	done(nil)
 }
 
 func (f *failback) planChange(name string, effective source.Settings) error {
@@ -251,17 +249,13 @@ func (f *failback) planCut(name source.Partition, origin mirrorapi.Origin) (mirr
 }
 
 // apply takes the topics over, each in one batch, for a mirror whose stored definition is text.
-func (f *failback) apply(text, principal string, done func(error)) {
-	const width = 16
-	source.Each(len(f.changes), width, func(i int, next func(error)) {
-		f.s.write(mirrorledger.Change{Mirror: f.mirror, Before: text, After: text, Topics: f.changes[i : i+1]}, func(err error) {
-			if err != nil {
-				next(fmt.Errorf("topic %s may not have failed back; run the command again: %w", f.changes[i].Name, err))
-				return
-			}
-			f.s.logger.Warn("Topic fails back, and is read-only; each replica sets aside the records that the source lacks",
-				"mirror", f.mirror, "topic", f.changes[i].Name, "principal", principal)
-			next(nil)
-		})
-	}, done)
+func (f *failback) apply(text, principal string) error {
+	return task.Parallel(f.tk, len(f.changes), writesAtOnce, func(tk *task.Task, i int) error {
+		if err := f.s.write(tk, mirrorledger.Change{Mirror: f.mirror, Before: text, After: text, Topics: f.changes[i : i+1]}); err != nil {
+			return fmt.Errorf("topic %s may not have failed back; run the command again: %w", f.changes[i].Name, err)
+		}
+		f.s.logger.Warn("Topic fails back, and is read-only; each replica sets aside the records that the source lacks",
+			"mirror", f.mirror, "topic", f.changes[i].Name, "principal", principal)
+		return nil
+	})
 }

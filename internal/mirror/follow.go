@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
@@ -47,35 +48,32 @@ func (s *Service) newTopics(mirror string, selects func(name string) bool, metad
 }
 
 // surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
-func (s *Service) surveyTopics(mirror string, def mirrorledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
+func (s *Service) surveyTopics(
+	tk *task.Task, mirror string, def mirrorledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic,
+) (survey, error) {
 	result := survey{changes: onlyCopies(existing, metadata), problems: map[string]error{}}
 	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
-	names := slices.Clone(fresh)
-	for _, t := range existing {
-		names = append(names, t.name)
+	keys := slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings, mirrorledger.OverrideSettings)
+	all, err := l.settings(tk, metadata, append(slices.Clone(fresh), namesOf(existing)...), keys)
+	if err != nil {
+		return result, err
 	}
-	l.Settings(metadata, names, slices.Concat(mirrorledger.FollowedSettings, mirrorledger.RetentionSettings, mirrorledger.OverrideSettings), func(all map[string]source.Settings, err error) {
+	add := func(name string, change *mirrorledger.TopicChange, err error) {
 		if err != nil {
-			done(result, err)
-			return
+			result.problems[name] = err
+		} else if change != nil {
+			result.changes = append(result.changes, *change)
 		}
-		add := func(name string, change *mirrorledger.TopicChange, err error) {
-			if err != nil {
-				result.problems[name] = err
-			} else if change != nil {
-				result.changes = append(result.changes, *change)
-			}
-		}
-		for _, name := range fresh {
-			change, err := s.creation(mirror, def, name, metadata.Topics[name], all[name])
-			add(name, change, err)
-		}
-		for _, t := range existing {
-			change, err := s.update(def, t, metadata.Topics[t.name], all[t.name])
-			add(t.name, change, err)
-		}
-		done(result, nil)
-	})
+	}
+	for _, name := range fresh {
+		change, err := s.creation(mirror, def, name, metadata.Topics[name], all[name])
+		add(name, change, err)
+	}
+	for _, t := range existing {
+		change, err := s.update(def, t, metadata.Topics[t.name], all[t.name])
+		add(t.name, change, err)
+	}
+	return result, nil
 }
 
 // onlyCopies returns the changes that mark the topics which the source no longer has. A failover must still know
@@ -175,35 +173,26 @@ func (m *mirror) freshTopics(metadata *source.Metadata) []string {
 
 // follow takes over the source's ACLs, new topics, partitions and settings, and looks for writes to promoted
 // topics. A new topic gets its DENYs before it exists, and its ALLOWs afterwards.
-func (m *mirror) follow(metadata *source.Metadata, done func()) {
+func (m *mirror) follow(tk *task.Task, metadata *source.Metadata) {
 	def, l := m.def, m.link
-	finish := func() {
-		if m.s.Env.Monotonic() < m.groupSettingsDue {
-			m.watchPromoted(l, metadata, done)
-		} else {
-			m.copyGroupSettings(l, metadata, func() { m.watchPromoted(l, metadata, done) })
-		}
+	isDenied, err := m.copyACLs(tk, l, metadata)
+	if def.ACLs {
+		m.setProblem("acls", err)
 	}
-	m.copyACLs(l, metadata, func(isDenied bool, err error) {
-		if def.ACLs {
-			m.setProblem("acls", err)
-		}
-		var fresh []string
-		if isDenied {
-			fresh = m.freshTopics(metadata)
-		}
-		m.s.surveyTopics(m.name, def, l, metadata, fresh, m.topicsIn(mirrorledger.Copying), func(found survey, err error) {
-			m.applySurvey(def, found, func() {
-				m.setProblem("topics", firstOf(slices.Concat([]error{err}, sortedValues(found.problems), m.recreatedTopics(metadata))))
-				if len(fresh) == 0 || len(found.changes) == 0 {
-					finish()
-					return
-				}
-				// The next round reports a failure.
-				m.copyACLs(l, metadata, func(bool, error) { finish() })
-			})
-		})
-	})
+	var fresh []string
+	if isDenied {
+		fresh = m.freshTopics(metadata)
+	}
+	found, err := m.s.surveyTopics(tk, m.name, def, l, metadata, fresh, m.topicsIn(mirrorledger.Copying))
+	m.applySurvey(tk, def, found)
+	m.setProblem("topics", firstOf(slices.Concat([]error{err}, sortedValues(found.problems), m.recreatedTopics(metadata))))
+	if len(fresh) > 0 && len(found.changes) > 0 {
+		_, _ = m.copyACLs(tk, l, metadata) // the next round reports a failure
+	}
+	if m.s.Env.Monotonic() >= m.groupSettingsDue {
+		m.copyGroupSettings(tk, l, metadata)
+	}
+	m.watchPromoted(tk, l, metadata)
 }
 
 // recreatedTopics names the source's topics that the mirror cannot copy, because it has promoted an earlier one of that name.
@@ -219,20 +208,19 @@ func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
 
 // applySurvey makes each change by itself, so that one that the controller refuses holds up no other. It adds
 // those to the survey's problems.
-func (m *mirror) applySurvey(def mirrorledger.Definition, found survey, done func()) {
-	source.Each(len(found.changes), writesAtOnce, func(i int, next func(error)) {
+func (m *mirror) applySurvey(tk *task.Task, def mirrorledger.Definition, found survey) {
+	_ = task.Parallel(tk, len(found.changes), writesAtOnce, func(tk *task.Task, i int) error {
 		change := found.changes[i]
-		m.write(def, found.changes[i:i+1], func(err error) {
-			if err != nil {
-				found.problems[change.Name] = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
-			} else if change.ReplicationFactor != 0 {
-				m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
-			} else {
-				m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
-			}
-			next(nil)
-		})
-	}, func(error) { done() })
+		switch err := m.write(tk, def, found.changes[i:i+1]); {
+		case err != nil:
+			found.problems[change.Name] = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
+		case change.ReplicationFactor != 0:
+			m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
+		default:
+			m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
+		}
+		return nil
+	})
 }
 
 // firstOf returns the first error, with the number of the others.
@@ -256,20 +244,18 @@ func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Part
 }
 
 // watchPromoted finds the promoted topics of which the source has more records than were copied.
-func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) {
+func (m *mirror) watchPromoted(tk *task.Task, l *link, metadata *source.Metadata) {
 	watched := slices.DeleteFunc(m.topicsIn(mirrorledger.Promoted), func(t *topic) bool { return !t.knowsItsEnd() || t.checkIdentity(metadata) != nil })
-	l.Offsets(metadata, partitionsOf(watched, metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
-		written := map[string]int64{}
-		for _, t := range watched {
-			if n := t.offsetsLeftBehind(len(metadata.Topics[t.name].Leaders), ends); n > 0 {
-				written[t.name] = n
-			} else if err != nil && m.written[t.name] > 0 {
-				written[t.name] = m.written[t.name]
-			}
+	ends, err := l.offsets(tk, metadata, partitionsOf(watched, metadata), source.Latest)
+	written := map[string]int64{}
+	for _, t := range watched {
+		if n := t.offsetsLeftBehind(len(metadata.Topics[t.name].Leaders), ends); n > 0 {
+			written[t.name] = n
+		} else if err != nil && m.written[t.name] > 0 {
+			written[t.name] = m.written[t.name]
 		}
-		m.written = written
-		done()
-	})
+	}
+	m.written = written
 }
 
 // knowsItsEnd reports whether a topic is promoted, and its entry says how much of it was copied.

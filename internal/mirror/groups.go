@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
@@ -125,59 +126,65 @@ func (c *groupCopy) offset(g *groupPair, p source.Partition, theirs int64) mirro
 	return o
 }
 
-// runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
-func (m *mirror) runGroupCopy(c *groupCopy, done func(mirrorapi.CopiedGroups, error)) {
-	now := m.s.Env.Monotonic()
-	c.m, c.link, c.rewrite = m, m.link, c.kind == finalRound || now-m.groupsRewritten > rewriteInterval
-	c.run(func(err error) {
-		if c.kind == periodicRound {
-			m.setProblem("groups", err)
-			if m.groupsInUse = c.result.InUse; err == nil {
-				m.groupsCopied = now
-			}
-			if err == nil && c.rewrite {
-				m.groupsRewritten = now
-			}
-		}
-		if done != nil {
-			done(c.result, err)
-		}
-		if m.copyingGroups.isRunning = len(m.groupWaiters) > 0; m.copyingGroups.isRunning {
-			next := m.groupWaiters[0]
-			m.groupWaiters = m.groupWaiters[1:]
-			next()
-		}
-	})
+// copyGroupsPeriodically runs a round for which copyingGroups is marked as running.
+func (m *mirror) copyGroupsPeriodically(tk *task.Task) {
+	began := m.s.Env.Monotonic()
+	c := &groupCopy{m: m, link: m.link, rewrite: began-m.groupsRewritten > rewriteInterval}
+	err := c.run(tk)
+	m.setProblem("groups", err)
+	m.groupsInUse = c.result.InUse
+	if err == nil {
+		m.groupsCopied = began
+	}
+	if err == nil && c.rewrite {
+		m.groupsRewritten = began
+	}
+	m.endRound()
 }
 
 // copyGroupsNow runs the round that a query asks for. Rounds for the same topics never overlap, so an older offset
 // cannot overwrite a newer one.
-func (m *mirror) copyGroupsNow(q mirrorapi.Query, done func(mirrorapi.CopiedGroups, error)) {
+func (m *mirror) copyGroupsNow(tk *task.Task, q mirrorapi.Query) (mirrorapi.CopiedGroups, error) {
 	c := &groupCopy{m: m, kind: finalRound, topics: slices.Sorted(slices.Values(q.Topics)), starts: q.Starts}
 	switch {
 	case q.Starts != nil: // its topics are sealed, and the running round may be waiting for a dead source
 		c.kind = raiseRound
-		c.run(func(err error) { done(c.result, err) })
-		return
+		err := c.run(tk)
+		return c.result, err
 	case q.Rewind:
 		c.kind = rewindRound
 	case q.Round == mirrorapi.ReportOnly:
 		c.kind = planRound
 	}
-	run := func() {
-		m.runGroupCopy(c, func(result mirrorapi.CopiedGroups, err error) {
-			if q.Round == "" && c.kind == finalRound {
-				result, err = c.withoutReport(err)
-			}
-			done(result, err)
-		})
+	m.awaitRound(tk)
+	c.link = m.link
+	c.rewrite = c.kind == finalRound
+	err := c.run(tk)
+	result := c.result
+	if q.Round == "" && c.kind == finalRound {
+		result, err = c.withoutReport(err)
 	}
+	m.endRound()
+	return result, err
+}
+
+// awaitRound returns when the earlier rounds have ended, and marks copyingGroups as running.
+func (m *mirror) awaitRound(tk *task.Task) {
 	if m.copyingGroups.isRunning {
-		m.groupWaiters = append(m.groupWaiters, run)
-		return
+		tk.Wait(func(done func()) { m.groupWaiters = append(m.groupWaiters, done) })
 	}
 	m.copyingGroups.isRunning = true
-	run()
+}
+
+// endRound starts the round that has waited longest, if there is one.
+func (m *mirror) endRound() {
+	if len(m.groupWaiters) == 0 {
+		m.copyingGroups.isRunning = false
+		return
+	}
+	next := m.groupWaiters[0]
+	m.groupWaiters = m.groupWaiters[1:]
+	next()
 }
 
 // withoutReport returns the outcome of a final round for a broker before 0.6.0, which promotes unless the round fails
@@ -220,10 +227,11 @@ func (c *groupCopy) isOurs(group string) bool {
 	return isOurs
 }
 
-func (c *groupCopy) run(done func(error)) {
+func (c *groupCopy) run(tk *task.Task) error {
 	s := c.m.s
 	offsets := s.img.Topics.ByName(offsetsTopic)
-	if c.result.HasReport = c.kind == finalRound || c.kind == planRound; offsets != nil {
+	c.result.HasReport = c.kind == finalRound || c.kind == planRound
+	if offsets != nil {
 		c.result.Epochs = map[int32]int32{}
 		for i, p := range offsets.Partitions {
 			if p.Leader == c.brokerID() {
@@ -233,46 +241,38 @@ func (c *groupCopy) run(done func(error)) {
 	}
 	switch {
 	case offsets != nil && len(c.result.Epochs) == 0:
-		done(nil)
-		return
+		return nil
 	case c.kind == rewindRound:
-		c.eachLocalGroup(c.rewindGroup, done)
-		return
+		return c.eachLocalGroup(tk, c.rewindGroup)
 	case c.kind == raiseRound:
-		c.eachLocalGroup(c.raiseGroup, done)
-		return
+		return c.eachLocalGroup(tk, c.raiseGroup)
 	case c.link == nil || !c.m.isRunning():
-		done(fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID))
-		return
+		return fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID)
 	}
 	pattern := c.m.groupPattern
 	topics := []string{}
 	if c.kind != periodicRound { // an old Kafka would create __consumer_offsets for a request that names it
 		topics = nil
 	}
-	c.link.Metadata(topics, func(metadata *source.Metadata, err error) {
-		if err != nil {
-			done(err)
-			return
-		}
-		c.link.Groups(metadata, pattern, func(groups []source.Group, listErr error) {
-			switch {
-			case offsets == nil && len(groups) > 0:
-				s.CreateOffsetsTopic()
-				done(fmt.Errorf("%s is being created; if this lasts, start offsets.topic.replication.factor brokers", offsetsTopic))
-			case offsets == nil:
-				done(listErr)
-			default:
-				c.m.hasSourceCoordinators = c.m.hasSourceCoordinators || len(groups) > 0 || metadata.Topics[offsetsTopic] != nil
-				groups = slices.DeleteFunc(groups, func(g source.Group) bool { return !c.isOurs(g.ID) })
-				c.copy(metadata, groups, listErr == nil, func(err error) { done(firstOf([]error{listErr, err})) })
-			}
-		})
-	})
+	metadata, err := c.link.metadata(tk, topics)
+	if err != nil {
+		return err
+	}
+	groups, listErr := c.link.groups(tk, metadata, pattern)
+	switch {
+	case offsets == nil && len(groups) > 0:
+		s.CreateOffsetsTopic()
+		return fmt.Errorf("%s is being created; if this lasts, start offsets.topic.replication.factor brokers", offsetsTopic)
+	case offsets == nil:
+		return listErr
+	}
+	c.m.hasSourceCoordinators = c.m.hasSourceCoordinators || len(groups) > 0 || metadata.Topics[offsetsTopic] != nil
+	groups = slices.DeleteFunc(groups, func(g source.Group) bool { return !c.isOurs(g.ID) })
+	return firstOf([]error{listErr, c.copy(tk, metadata, groups, listErr == nil)})
 }
 
 // copy copies the listed groups, and those that are missing from the list. isComplete says whether every broker has listed its groups.
-func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isComplete bool, done func(error)) {
+func (c *groupCopy) copy(tk *task.Task, metadata *source.Metadata, listed []source.Group, isComplete bool) error {
 	c.leaders = map[source.Partition]*mirrorapi.Partition{}
 	for i, g := range listed {
 		if i == 0 || g.ID != listed[i-1].ID {
@@ -281,88 +281,82 @@ func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isCom
 		last := c.groups[len(c.groups)-1]
 		last.listings = append(last.listings, g)
 	}
-	inTurn([]func(func(error)){
-		c.listLocal,
-		func(next func(error)) {
-			if !isComplete {
-				next(nil)
-				return
-			}
-			c.findUnlisted(func(unlisted []*groupPair) {
-				c.groups = append(c.groups, unlisted...)
-				next(nil)
-			})
-		},
-		func(next func(error)) {
-			passes := slices.Collect(slices.Chunk(c.groups, groupsPerPass))
-			source.Each(len(passes), passesAtOnce, func(i int, passed func(error)) { c.pass(metadata, passes[i], passed) }, next)
-		},
-		func(next func(error)) {
-			if c.kind == periodicRound {
-				next(c.failures())
-			} else {
-				c.report(metadata, listed, next)
-			}
-		},
-	}, done)
+	if err := c.listLocal(tk); err != nil {
+		return err
+	}
+	if isComplete {
+		c.groups = append(c.groups, c.findUnlisted(tk)...)
+	}
+	passes := slices.Collect(slices.Chunk(c.groups, groupsPerPass))
+	if err := task.Parallel(tk, len(passes), passesAtOnce, func(tk *task.Task, i int) error { return c.pass(tk, metadata, passes[i]) }); err != nil {
+		return err
+	}
+	if c.kind == periodicRound {
+		return c.failures()
+	}
+	return c.report(tk, metadata, listed)
 }
 
 // pass reads both sides of some groups, and commits what differs.
-func (c *groupCopy) pass(metadata *source.Metadata, groups []*groupPair, done func(error)) {
-	inTurn([]func(func(error)){
-		func(next func(error)) { c.readSource(metadata, groups, next) },
-		c.listLocal, // reading the source may have taken seconds
-		func(next func(error)) { c.readAll(groups, next) },
-		func(next func(error)) { c.commitAll(groups, next) },
-	}, done)
+func (c *groupCopy) pass(tk *task.Task, metadata *source.Metadata, groups []*groupPair) error {
+	c.readSource(tk, metadata, groups)
+	if err := c.listLocal(tk); err != nil { // reading the source may have taken seconds
+		return err
+	}
+	c.eachGroup(tk, groups, c.compareWithLocal)
+	c.commitAll(tk, groups)
+	return nil
 }
 
-func (c *groupCopy) readSource(metadata *source.Metadata, groups []*groupPair, done func(error)) {
-	var asked []source.Group
-	for _, g := range groups {
-		if asked = append(asked, g.listings...); !g.isListed {
-			asked = append(asked, g.Group)
-		}
-	}
-	c.link.Commits(metadata, asked, c.kind != periodicRound, c.isWanted, func(all map[string]source.Commits) {
-		for _, g := range groups {
-			theirs := all[g.ID]
-			if !c.m.hasSourceCoordinators && (errors.Is(theirs.Err, kerr.NotCoordinator) || errors.Is(theirs.Err, kerr.CoordinatorNotAvailable)) {
-				theirs.Err = nil
-			}
-			if g.theirs, g.unreadable = theirs.Offsets, theirs.Err; !g.isListed && theirs.Err == nil && len(g.theirs) == 0 {
-				delete(c.m.copied, g.ID) // it has expired at the source
-			}
-		}
-		done(nil)
+// eachGroup runs a step for groupsAtOnce groups at a time. A step's failure stays with its group.
+func (c *groupCopy) eachGroup(tk *task.Task, groups []*groupPair, step func(*task.Task, *groupPair)) {
+	_ = task.Parallel(tk, len(groups), groupsAtOnce, func(tk *task.Task, i int) error {
+		step(tk, groups[i])
+		return nil
 	})
 }
 
-// readAll reads the local offsets of the groups, and notes which of them are as good as copies.
-func (c *groupCopy) readAll(groups []*groupPair, done func(error)) {
-	source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) {
-		g := groups[i]
-		if len(g.theirs) == 0 && c.kind == periodicRound {
-			next(nil)
-			return
+func (c *groupCopy) readSource(tk *task.Task, metadata *source.Metadata, groups []*groupPair) {
+	var asked []source.Group
+	for _, g := range groups {
+		asked = append(asked, g.listings...)
+		if !g.isListed {
+			asked = append(asked, g.Group)
 		}
-		c.readOurs(g, func(error) {
-			for p, theirs := range g.theirs {
-				switch ours, exists := g.ours[p]; {
-				case g.unreadable != nil || !c.mayWrite(p.Topic):
-				case !exists:
-					c.noteCopy(g.ID, g.IsShare, p, cutover.NeverCopied)
-				case ours.Offset == theirs.Offset:
-					c.noteCopy(g.ID, g.IsShare, p, ours.Offset)
-				}
-			}
-			c.m.copied[g.ID].activity.note(g, c.m.s.nowMs())
-			if len(g.theirs) > 0 && c.hasMembers(g.ID) {
-				c.result.InUse = append(c.result.InUse, g.ID)
-			}
-			next(nil)
-		})
-	}, done)
+	}
+	all := c.link.commits(tk, metadata, asked, c.kind != periodicRound, c.isWanted)
+	for _, g := range groups {
+		theirs := all[g.ID]
+		if !c.m.hasSourceCoordinators && (errors.Is(theirs.Err, kerr.NotCoordinator) || errors.Is(theirs.Err, kerr.CoordinatorNotAvailable)) {
+			theirs.Err = nil
+		}
+		g.theirs = theirs.Offsets
+		g.unreadable = theirs.Err
+		if !g.isListed && theirs.Err == nil && len(g.theirs) == 0 {
+			delete(c.m.copied, g.ID) // it has expired at the source
+		}
+	}
+}
+
+// compareWithLocal reads a group's local offsets, and notes which of them are as good as copies.
+func (c *groupCopy) compareWithLocal(tk *task.Task, g *groupPair) {
+	if len(g.theirs) == 0 && c.kind == periodicRound {
+		return
+	}
+	c.readOurs(tk, g, c.isWanted)
+	for p, theirs := range g.theirs {
+		switch ours, exists := g.ours[p]; {
+		case g.unreadable != nil || !c.mayWrite(p.Topic):
+		case !exists:
+			c.noteCopy(g.ID, g.IsShare, p, cutover.NeverCopied)
+		case ours.Offset == theirs.Offset:
+			c.noteCopy(g.ID, g.IsShare, p, ours.Offset)
+		}
+	}
+	c.m.copied[g.ID].activity.note(g, c.m.s.nowMs())
+	if len(g.theirs) > 0 && c.hasMembers(g.ID) {
+		c.result.InUse = append(c.result.InUse, g.ID)
+	}
 }
 
 func (c *groupCopy) hasMembers(group string) bool {
@@ -371,21 +365,17 @@ func (c *groupCopy) hasMembers(group string) bool {
 }
 
 // readOurs reads a group's local offsets. A failure stays with the group.
-func (c *groupCopy) readOurs(g *groupPair, done func(error)) { c.readTopics(g, c.isWanted, done) }
-
-func (c *groupCopy) readTopics(g *groupPair, isWanted func(topic string) bool, done func(error)) {
-	store := func(ours map[source.Partition]source.Commit, err error) {
-		g.ours, g.unreadable = ours, cmp.Or(g.unreadable, err)
-		done(nil)
-	}
+func (c *groupCopy) readOurs(tk *task.Task, g *groupPair, isWanted func(topic string) bool) {
+	var err error
 	switch {
 	case g.IsShare:
-		c.readLocalShare(g.ID, isWanted, store)
+		g.ours, err = c.readLocalShare(tk, g.ID, isWanted)
 	case c.kind == periodicRound && len(g.theirs) > 0: // only a report needs the offsets that the source lacks
-		c.fetchOffsets(requestNaming(g.ID, false /* stable */, g.theirs), isWanted, store)
+		g.ours, err = c.fetchOffsets(tk, requestNaming(g.ID, false /* stable */, g.theirs), isWanted)
 	default:
-		c.readLocal(g.ID, false /* stable */, isWanted, store)
+		g.ours, err = c.readLocal(tk, g.ID, false /* stable */, isWanted)
 	}
+	g.unreadable = cmp.Or(g.unreadable, err)
 }
 
 // needsCopy reports whether a commit should replace the local one.
@@ -396,7 +386,7 @@ func (c *groupCopy) needsCopy(g *groupPair, p source.Partition, commit source.Co
 }
 
 // commitAll asks the leaders for their high watermarks, and commits the offsets that differ.
-func (c *groupCopy) commitAll(groups []*groupPair, done func(error)) {
+func (c *groupCopy) commitAll(tk *task.Task, groups []*groupPair) {
 	var pending []*groupPair
 	topics := map[string]bool{}
 	for _, g := range groups {
@@ -411,16 +401,14 @@ func (c *groupCopy) commitAll(groups []*groupPair, done func(error)) {
 		}
 	}
 	if len(pending) == 0 {
-		done(nil)
 		return
 	}
-	c.m.s.gather(c.m.name, slices.Sorted(maps.Keys(topics)), func(status clusterStatus) {
-		maps.Copy(c.leaders, status.partitions)
-		source.Each(len(pending), groupsAtOnce, func(i int, next func(error)) { c.commit(pending[i], status.partitions, next) }, done)
-	})
+	status := c.m.s.gather(tk, c.m.name, slices.Sorted(maps.Keys(topics)))
+	maps.Copy(c.leaders, status.partitions)
+	c.eachGroup(tk, pending, func(tk *task.Task, g *groupPair) { c.commit(tk, g, status.partitions) })
 }
 
-func (c *groupCopy) commit(g *groupPair, leaders map[source.Partition]*mirrorapi.Partition, done func(error)) {
+func (c *groupCopy) commit(tk *task.Task, g *groupPair, leaders map[source.Partition]*mirrorapi.Partition) {
 	commits := map[source.Partition]source.Commit{}
 	for name, commit := range g.theirs {
 		// The offsets of a partition that is not known to match the source may be those of other records.
@@ -430,13 +418,10 @@ func (c *groupCopy) commit(g *groupPair, leaders map[source.Partition]*mirrorapi
 			}
 		}
 	}
-	c.send(g.ID, g.IsShare, commits, func(err error) {
-		if g.uncopied = err; c.kind == finalRound && len(commits) > 0 {
-			c.readOurs(g, done)
-		} else {
-			done(nil)
-		}
-	})
+	g.uncopied = c.send(tk, g.ID, g.IsShare, commits)
+	if c.kind == finalRound && len(commits) > 0 {
+		c.readOurs(tk, g, c.isWanted)
+	}
 }
 
 func (c *groupCopy) failures() error {
@@ -448,20 +433,20 @@ func (c *groupCopy) failures() error {
 }
 
 // report adds both sides of the groups to the result.
-func (c *groupCopy) report(metadata *source.Metadata, listed []source.Group, done func(error)) {
+func (c *groupCopy) report(tk *task.Task, metadata *source.Metadata, listed []source.Group) error {
 	matters := map[string]bool{}
 	for _, g := range c.groups {
 		matters[g.ID] = len(g.theirs) > 0
 	}
 	listed = slices.DeleteFunc(slices.Clone(listed), func(g source.Group) bool { return !matters[g.ID] })
-	c.link.Active(metadata, listed, func(active map[string]bool, err error) {
-		for _, g := range c.groups {
-			if g.isActive = active[g.ID]; len(g.theirs)+len(g.ours) > 0 || g.unreadable != nil {
-				c.result.Groups = append(c.result.Groups, c.describe(g))
-			}
+	active, err := c.link.active(tk, metadata, listed)
+	for _, g := range c.groups {
+		g.isActive = active[g.ID]
+		if len(g.theirs)+len(g.ours) > 0 || g.unreadable != nil {
+			c.result.Groups = append(c.result.Groups, c.describe(g))
 		}
-		done(err)
-	})
+	}
+	return err
 }
 
 func (c *groupCopy) describe(g *groupPair) mirrorapi.Group {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -41,30 +42,26 @@ type ancestry struct {
 
 // readLineage asks the source for its mirrors. Only an Ottla mirror makes topics with such high leader epochs,
 // so no other source gets the request, unless isNeeded.
-func (s *Service) readLineage(l *link, metadata *source.Metadata, topics []string, isNeeded bool, done func(lineage, error)) {
+func readLineage(tk *task.Task, l *link, metadata *source.Metadata, topics []string, isNeeded bool) (lineage, error) {
 	if !isNeeded && !slices.ContainsFunc(topics, func(name string) bool { return highestEpoch(metadata.Topics[name]) >= replica.MirrorEpochStep }) {
-		done(nil, nil)
-		return
+		return nil, nil
 	}
 	addr := metadata.Addresses()[0]
 	client := l.Dial(addr)
-	client.Send(mirrorapi.Request(protocol.MirrorDescribe, mirrorapi.Name{}), 0, statusTimeout+source.RequestTimeout, func(resp protocol.Response, err error) {
-		s.queue.Post("source's mirrors", func() {
-			client.Close()
-			mirrors, err := mirrorapi.Result[[]mirrorapi.Mirror](resp, err)
-			if err != nil && isNeeded {
-				done(nil, fmt.Errorf("source broker %s does not describe its mirrors; a failback needs an Ottla source, and Describe on that cluster: %w", addr, err))
-				return
-			}
-			found := lineage{}
-			for i := range mirrors {
-				for j := range mirrors[i].Topics {
-					found[mirrors[i].Topics[j].Name] = ancestry{&mirrors[i].Topics[j], &mirrors[i]}
-				}
-			}
-			done(found, nil)
-		})
-	})
+	mirrors, err := mirrorapi.Result[[]mirrorapi.Mirror](task.Receive(tk, "source's mirrors", func(done func(protocol.Response, error)) {
+		client.Send(mirrorapi.Request(protocol.MirrorDescribe, mirrorapi.Name{}), 0, statusTimeout+source.RequestTimeout, done)
+	}))
+	client.Close()
+	if err != nil && isNeeded {
+		return nil, fmt.Errorf("source broker %s does not describe its mirrors; a failback needs an Ottla source, and Describe on that cluster: %w", addr, err)
+	}
+	found := lineage{}
+	for i := range mirrors {
+		for j := range mirrors[i].Topics {
+			found[mirrors[i].Topics[j].Name] = ancestry{&mirrors[i].Topics[j], &mirrors[i]}
+		}
+	}
+	return found, nil
 }
 
 // checkLoop fails if the source is copying one of the topics from this cluster. Otherwise it returns the ids of

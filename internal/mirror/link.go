@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -40,29 +42,26 @@ func (l *link) explainClose(err error) error {
 }
 
 // openLink resolves the client settings and loads the files that they name, in a background job.
-func (s *Service) openLink(name string, def mirrorledger.Definition, done func(*link, error)) {
-	s.Env.Go("open mirror source", func() {
-		properties, err := resolve(def.Client, s.Config)
-		var client *security.Client
-		if err == nil {
-			client, err = security.OpenClient(properties, s.Config, s.logger.With("mirror", name))
-		}
-		err = withoutProvidedValues(err, def.Client, properties)
-		s.queue.Post("source opened", func() {
-			if err != nil {
-				done(nil, fmt.Errorf("broker %d cannot use the source's client settings: %w", s.Config.NodeID, err))
-				return
+func (s *Service) openLink(tk *task.Task, name string, def mirrorledger.Definition) (*link, error) {
+	var clientID string
+	client, err := task.Receive(tk, "source opened", func(done func(*security.Client, error)) {
+		s.Env.Go("open mirror source", func() {
+			properties, err := resolve(def.Client, s.Config)
+			var client *security.Client
+			if err == nil {
+				client, err = security.OpenClient(properties, s.Config, s.logger.With("mirror", name))
 			}
-			clientID := properties["client.id"]
-			if clientID == "" {
-				clientID = "ottla-mirror-" + name
-			}
-			done(&link{security: client, Cluster: source.New(source.Options{
-				Env: s.Env, Queue: s.queue, Dialer: rpc.Dialer{Security: client, AnyRelease: true}, Name: "source of mirror " + name,
-				ClientID: clientID, Bootstrap: def.Source, ClusterID: def.ClusterID,
-			})}, nil)
+			clientID = cmp.Or(properties["client.id"], "ottla-mirror-"+name)
+			done(client, withoutProvidedValues(err, def.Client, properties))
 		})
 	})
+	if err != nil {
+		return nil, fmt.Errorf("broker %d cannot use the source's client settings: %w", s.Config.NodeID, err)
+	}
+	return &link{security: client, Cluster: source.New(source.Options{
+		Env: s.Env, Queue: s.queue, Dialer: rpc.Dialer{Security: client, AnyRelease: true}, Name: "source of mirror " + name,
+		ClientID: clientID, Bootstrap: def.Source, ClusterID: def.ClusterID,
+	})}, nil
 }
 
 // withoutProvidedValues hides the paths and URLs that a provider has supplied, which an error may quote. No error quotes a

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -54,8 +55,8 @@ type mirror struct {
 	isRefreshing bool
 	retryDelay   time.Duration
 
-	following, copyingGroups task
-	droppingACLs             task
+	following, copyingGroups activity
+	droppingACLs             activity
 	groupWaiters             []func()
 	committing               int                          // offset commits in flight
 	groupsRewritten          time.Duration                // when all copied offsets were last committed again
@@ -73,18 +74,19 @@ type mirror struct {
 	closed  bool
 }
 
-// task is a periodic activity.
-type task struct {
+// activity is a periodic procedure.
+type activity struct {
 	isRunning bool
 	next      time.Duration
 }
 
 // begin reports whether the activity is due, and marks it as running if so.
-func (t *task) begin(now time.Duration) bool {
-	if t.isRunning || now < t.next {
+func (a *activity) begin(now time.Duration) bool {
+	if a.isRunning || now < a.next {
 		return false
 	}
-	t.isRunning, t.next = true, now+pollInterval
+	a.isRunning = true
+	a.next = now + pollInterval
 	return true
 }
 
@@ -210,7 +212,7 @@ func (m *mirror) tick() {
 		p.tick()
 	}
 	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
-		m.runGroupCopy(&groupCopy{}, nil)
+		m.s.tasks.Go(m.copyGroupsPeriodically)
 	}
 	if m.def.Groups == "" || len(m.topicsIn(mirrorledger.Copying)) == 0 {
 		m.groupsCopied = m.s.Env.Monotonic()
@@ -258,7 +260,7 @@ func (m *mirror) refresh() {
 		return
 	}
 	if m.link == nil {
-		m.open()
+		m.s.tasks.Go(m.open)
 		return
 	}
 	if !m.s.isLead() {
@@ -296,7 +298,10 @@ func (m *mirror) refresh() {
 			}
 		}
 		if follows && err == nil && m.link == link {
-			m.follow(metadata, func() { m.following.isRunning = false })
+			m.s.tasks.Go(func(tk *task.Task) {
+				m.follow(tk, metadata)
+				m.following.isRunning = false
+			})
 		} else if follows {
 			m.following.isRunning = false
 		}
@@ -322,24 +327,23 @@ func (m *mirror) scheduleRefresh() {
 	m.retryDelay = min(2*m.retryDelay, pollInterval)
 }
 
-func (m *mirror) open() {
+func (m *mirror) open(tk *task.Task) {
 	if m.isOpening {
 		return
 	}
 	m.isOpening = true
 	def := m.def
-	m.s.openLink(m.name, def, func(l *link, err error) {
-		m.isOpening = false
-		m.noteSourceError(err)
-		switch {
-		case err != nil:
-			m.refreshIn(pollInterval)
-		case !m.isRunning() || !sameLink(def, m.def):
-			l.close()
-			m.refreshIn(0)
-		default:
-			m.link = l
-			m.refreshIn(0)
-		}
-	})
+	l, err := m.s.openLink(tk, m.name, def)
+	m.isOpening = false
+	m.noteSourceError(err)
+	switch {
+	case err != nil:
+		m.refreshIn(pollInterval)
+	case !m.isRunning() || !sameLink(def, m.def):
+		l.close()
+		m.refreshIn(0)
+	default:
+		m.link = l
+		m.refreshIn(0)
+	}
 }

@@ -157,7 +157,7 @@ func (p *partition) storeStop() {
 	}
 	maps.Copy(entry.Stopped, p.topic.Stopped)
 	p.isStoring = true
-	p.m.write(p.m.def, []mirrorledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) { p.isStoring = false })
+	p.storeEntry(entry, func() { p.isStoring = false })
 }
 
 func (p *partition) tick() {

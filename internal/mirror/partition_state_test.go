@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -21,7 +22,8 @@ func (s *sentRequests) Send(_ *rpc.Context, req protocol.Request, _ int16, _ fun
 }
 
 func brokenPartition(o Options, log *strings.Builder, breakIt func(*partition)) *partition {
-	m := &mirror{s: &Service{Options: o}, name: "m", logger: slog.New(slog.NewTextHandler(log, nil))}
+	o.Env = sim.NewWorld(1, sim.Options{}).NewNode("n")
+	m := &mirror{s: New(o), name: "m", logger: slog.New(slog.NewTextHandler(log, nil))}
 	p := &partition{m: m, name: source.Partition{Topic: "t", Index: 1}, topic: &topic{Topic: mirrorledger.Topic{Phase: mirrorledger.Copying}}}
 	breakIt(p)
 	return p

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -31,22 +32,19 @@ type peerKey struct {
 	isRaise bool
 }
 
-// askBroker sends a query to a broker, which may be this one. done runs on the queue.
-func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q mirrorapi.Query, timeout time.Duration, done func(T, error)) {
-	finish := func(resp protocol.Response, err error) {
-		s.queue.Post("peer response", func() {
-			result, err := mirrorapi.Result[T](resp, err)
-			if err != nil {
-				err = fmt.Errorf("broker %d: %w", id, err)
-			}
-			done(result, err)
-		})
+// askBroker sends a query to a broker, which may be this one.
+func askBroker[T any](tk *task.Task, s *Service, id int32, op protocol.MirrorOp, q mirrorapi.Query, timeout time.Duration) (T, error) {
+	result, err := mirrorapi.Result[T](task.Receive(tk, "peer response", func(done func(protocol.Response, error)) {
+		if id == s.Config.NodeID {
+			s.Handle(&rpc.Context{}, mirrorapi.Request(op, q), func(resp *protocol.MirrorResponse) { done(resp, nil) })
+			return
+		}
+		s.peer(peerKey{id, op, q.Starts != nil}).Send(mirrorapi.Request(op, q), 0, timeout, done)
+	}))
+	if err != nil {
+		err = fmt.Errorf("broker %d: %w", id, err)
 	}
-	if id == s.Config.NodeID {
-		s.Handle(&rpc.Context{}, mirrorapi.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
-		return
-	}
-	s.peer(peerKey{id, op, q.Starts != nil}).Send(mirrorapi.Request(op, q), 0, timeout, finish)
+	return result, err
 }
 
 func (s *Service) peer(key peerKey) *rpc.Client {
@@ -93,32 +91,36 @@ type clusterStatus struct {
 }
 
 // gather asks the brokers for their statuses, as of this broker's metadata or later.
-func (s *Service) gather(mirror string, topics []string, done func(clusterStatus)) {
-	s.gatherWith(mirrorapi.Query{Mirror: mirror, Topics: topics}, done)
+func (s *Service) gather(tk *task.Task, mirror string, topics []string) clusterStatus {
+	return s.gatherWith(tk, mirrorapi.Query{Mirror: mirror, Topics: topics})
 }
 
-func (s *Service) gatherWith(q mirrorapi.Query, done func(clusterStatus)) {
+func (s *Service) gatherWith(tk *task.Task, q mirrorapi.Query) clusterStatus {
 	all := clusterStatus{partitions: map[source.Partition]*mirrorapi.Partition{}}
 	brokers := s.unfencedBrokers()
 	q.Offset = s.img.Provenance.Offset
-	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status mirrorapi.Status, err error) {
-			for i := range status.Partitions {
-				p := &status.Partitions[i]
-				name := source.Partition{Topic: p.Topic, Index: p.Partition}
-				if other := all.partitions[name]; other == nil || other.LeaderEpoch < p.LeaderEpoch {
-					all.partitions[name] = p
-				}
-			}
-			all.problems, all.committing = append(all.problems, status.Problems...), all.committing || status.Committing
-			all.offsetsAgeMs = max(all.offsetsAgeMs, status.OffsetsAgeMs)
-			next(err)
-		})
-	}, func(err error) {
-		slices.Sort(all.problems)
-		all.problems, all.err = slices.Compact(all.problems), err
-		done(all)
+	all.err = task.Parallel(tk, len(brokers), len(brokers), func(tk *task.Task, i int) error {
+		status, err := askBroker[mirrorapi.Status](tk, s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout)
+		all.add(status)
+		return err
 	})
+	slices.Sort(all.problems)
+	all.problems = slices.Compact(all.problems)
+	return all
+}
+
+// add includes one broker's status. Of two brokers that report a partition, the later leader counts.
+func (c *clusterStatus) add(status mirrorapi.Status) {
+	for i := range status.Partitions {
+		p := &status.Partitions[i]
+		name := source.Partition{Topic: p.Topic, Index: p.Partition}
+		if other := c.partitions[name]; other == nil || other.LeaderEpoch < p.LeaderEpoch {
+			c.partitions[name] = p
+		}
+	}
+	c.problems = append(c.problems, status.Problems...)
+	c.committing = c.committing || status.Committing
+	c.offsetsAgeMs = max(c.offsetsAgeMs, status.OffsetsAgeMs)
 }
 
 // of returns the status of each partition of a topic.
@@ -137,23 +139,28 @@ func (c clusterStatus) of(t *topic) []mirrorapi.Partition {
 }
 
 // write changes topics of a mirror whose definition is still def.
-func (m *mirror) write(def mirrorledger.Definition, topics []mirrorledger.TopicChange, done func(error)) {
-	m.s.write(mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Topics: topics}, done)
+func (m *mirror) write(tk *task.Task, def mirrorledger.Definition, topics []mirrorledger.TopicChange) error {
+	return m.s.write(tk, mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Topics: topics})
 }
 
-// write sends a change to the controller, and calls done once this broker has applied it.
-func (s *Service) write(change mirrorledger.Change, done func(error)) {
-	s.Controller.Send(nil, mirrorapi.Request(protocol.MirrorWrite, change), 0, func(resp protocol.Response, err error) {
-		s.queue.Post("mirror written", func() {
-			written, err := mirrorapi.Result[mirrorledger.Written](resp, err)
-			switch {
-			case err == nil:
-				s.whenApplied(written.Offset, done)
-			case errors.As(err, new(*mirrorapi.Error)):
-				done(err)
-			default:
-				done(mirrorapi.Errorf(kerr.RequestTimedOut, "%v; check the controllers, which must run a release with mirroring", err))
-			}
-		})
+// storeEntry writes the entry of a partition's topic for the fetch path, which is no procedure. done also follows a failure.
+func (p *partition) storeEntry(entry mirrorledger.Topic, done func()) {
+	p.m.s.tasks.Go(func(tk *task.Task) {
+		_ = p.m.write(tk, p.m.def, []mirrorledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}) // the caller tries again
+		done()
 	})
+}
+
+// write sends a change to the controller, and returns once this broker has applied it.
+func (s *Service) write(tk *task.Task, change mirrorledger.Change) error {
+	written, err := mirrorapi.Result[mirrorledger.Written](task.Receive(tk, "mirror written", func(done func(protocol.Response, error)) {
+		s.Controller.Send(nil, mirrorapi.Request(protocol.MirrorWrite, change), 0, done)
+	}))
+	switch {
+	case err == nil:
+		return s.awaitApplied(tk, written.Offset)
+	case errors.As(err, new(*mirrorapi.Error)):
+		return err
+	}
+	return mirrorapi.Errorf(kerr.RequestTimedOut, "%v; check the controllers, which must run a release with mirroring", err)
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
@@ -37,50 +38,88 @@ type promotion struct {
 	incomplete map[string]bool
 }
 
-func (s *Service) promote(req mirrorapi.Promotion, principal string, done func(mirrorapi.Progress, error)) {
+func (s *Service) promote(tk *task.Task, req mirrorapi.Promotion, principal string) (mirrorapi.Progress, error) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
-		done(mirrorapi.Progress{}, err)
-		return
+		return mirrorapi.Progress{}, err
 	}
 	purpose := cutover.Promoting
 	if req.Force {
 		purpose = cutover.FailingOver
 	}
-	p := &promotion{Promotion: req, reading: m.newReading(req.Topics, purpose, req.QuietMs), principal: principal, starts: mirrorapi.Starts{}}
+	p := &promotion{Promotion: req, reading: m.newReading(tk, req.Topics, purpose, req.QuietMs), principal: principal, starts: mirrorapi.Starts{}}
 	p.copying = p.selected(mirrorledger.Copying)
 	if err := p.check(); err != nil {
-		done(mirrorapi.Progress{}, err)
-		return
+		return mirrorapi.Progress{}, err
 	}
-	var steps []func(func(error))
+	err = p.prepare()
+	if err == nil {
+		err = p.finish()
+	}
+	switch {
+	case errors.Is(err, errWaiting):
+	case errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.As(err, new(refusal)):
+		return mirrorapi.Progress{}, err
+	case err != nil:
+		p.waitFor("%v", err)
+	}
+	p.progress.Done = err == nil && len(p.selected(mirrorledger.Copying))+len(p.selected(mirrorledger.Sealed)) == 0
+	return p.progress, nil
+}
+
+// prepare seals the selected topics, unless something else must happen first.
+func (p *promotion) prepare() error {
 	sealed := p.selected(mirrorledger.Sealed)
 	switch old := slices.DeleteFunc(slices.Concat(p.copying, sealed), func(t *topic) bool { return !t.HasOldOffsets }); {
 	case len(old) > 0:
-		steps = append(steps, func(next func(error)) {
-			m.rewindGroups(old, func(err error) { next(cmp.Or(err, errors.New("the failback has only just lowered the group offsets"))) })
-		})
-	case len(p.copying) > 0 && p.Force:
-		steps = append(steps, p.seal)
+		return cmp.Or(p.m.rewindGroups(p.tk, old), errors.New("the failback has only just lowered the group offsets"))
 	case len(sealed) > 0 && !p.Force: // the source's clients may have gone on since an earlier attempt checked them
-		steps = append(steps, func(next func(error)) {
-			p.startAgain(unsealed(sealed), "an interrupted promotion checks the source again", next)
-		})
+		return p.startAgain(unsealed(sealed), "an interrupted promotion checks the source again")
 	case !p.Force:
-		steps = append(steps, p.readMetadata, p.copyACLs, p.followSource, p.readTopics, p.readGroups, p.compare,
-			p.copyACLs, p.copyGroupSettings, p.readWarnings, p.compare, p.announce, p.checkEnds, p.seal)
-	}
-	inTurn(append(steps, p.finish), func(err error) {
-		if err != nil && !errors.Is(err, errWaiting) {
-			if errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.As(err, new(refusal)) {
-				done(mirrorapi.Progress{}, err)
-				return
-			}
-			p.waitFor("%v", err)
+		if err := p.catchUp(); err != nil {
+			return err
 		}
-		p.progress.Done = err == nil && len(p.selected(mirrorledger.Copying))+len(p.selected(mirrorledger.Sealed)) == 0
-		done(p.progress, nil)
-	})
+		if err := p.confirm(); err != nil {
+			return err
+		}
+	}
+	return p.seal()
+}
+
+// catchUp copies what the source has changed, and requires that the records and offsets of both clusters agree.
+func (p *promotion) catchUp() error {
+	if err := p.readMetadata(); err != nil {
+		return err
+	}
+	if err := p.copyACLs(); err != nil {
+		return err
+	}
+	if err := p.followSource(); err != nil {
+		return err
+	}
+	if err := p.readTopics(); err != nil {
+		return err
+	}
+	p.readGroups()
+	return p.compare()
+}
+
+// confirm makes the checks that are too costly for each attempt, and requires that the source has stayed quiet.
+func (p *promotion) confirm() error {
+	if err := p.copyACLs(); err != nil {
+		return err
+	}
+	if p.metadata != nil {
+		p.m.copyGroupSettings(p.tk, p.link, p.metadata)
+	}
+	p.readWarnings()
+	if err := p.compare(); err != nil {
+		return err
+	}
+	if err := p.announce(); err != nil {
+		return err
+	}
+	return p.checkEnds()
 }
 
 func (p *promotion) check() error {
@@ -147,33 +186,22 @@ func (p *promotion) outcome() error {
 }
 
 // followSource takes over the last changes of topics, partitions and settings.
-func (p *promotion) followSource(next func(error)) {
+func (p *promotion) followSource() error {
 	if p.metadata == nil && (len(p.copying) > 0 || len(p.Topics) == 0 && !p.def.Closed) {
-		next(errors.New("cannot read the source: " + p.clusters.Unread))
-		return
+		return errors.New("cannot read the source: " + p.clusters.Unread)
 	}
-	p.survey(func(found survey, err error) {
-		p.m.applySurvey(p.def, found, func() {
-			for _, change := range found.changes {
-				if found.problems[change.Name] == nil {
-					p.waitFor("topic %s has changed at the source", change.Name)
-				}
-			}
-			next(cmp.Or(err, p.outcome()))
-		})
-	})
-}
-
-func (p *promotion) copyGroupSettings(next func(error)) {
-	if p.metadata == nil {
-		next(nil)
-		return
+	found, err := p.survey()
+	p.m.applySurvey(p.tk, p.def, found)
+	for _, change := range found.changes {
+		if found.problems[change.Name] == nil {
+			p.waitFor("topic %s has changed at the source", change.Name)
+		}
 	}
-	p.m.copyGroupSettings(p.link, p.metadata, func() { next(nil) })
+	return cmp.Or(err, p.outcome())
 }
 
 // compare ends the attempt if a finding blocks that the operator has not accepted.
-func (p *promotion) compare(next func(error)) {
+func (p *promotion) compare() error {
 	p.incomplete = map[string]bool{}
 	p.progress.Lag = 0
 	for _, f := range cutover.Compare(&p.clusters) {
@@ -193,11 +221,11 @@ func (p *promotion) compare(next func(error)) {
 			}
 		}
 	}
-	next(p.outcome())
+	return p.outcome()
 }
 
 // announce reports the findings that do not block. It ends the attempt if the caller has yet to say that records will be deleted.
-func (p *promotion) announce(next func(error)) {
+func (p *promotion) announce() error {
 	p.progress.Unread = p.clusters.Unread
 	p.progress.Findings = cutover.Compare(&p.clusters)
 	p.progress.IsAnnouncement = p.Announce && len(p.copying) > 0 &&
@@ -205,28 +233,29 @@ func (p *promotion) announce(next func(error)) {
 	if p.progress.IsAnnouncement {
 		p.waitFor("the retention would delete records")
 	}
-	next(p.outcome())
+	return p.outcome()
 }
 
 // checkEnds requires that the source has taken no record while the groups were copied and compared.
-func (p *promotion) checkEnds(next func(error)) {
+func (p *promotion) checkEnds() error {
 	topics := slices.DeleteFunc(slices.Clone(p.copying), func(t *topic) bool { return p.incomplete[t.name] })
 	if len(topics) == 0 {
-		next(nil)
-		return
+		return nil
 	}
-	p.readEnds(topics, func(highWatermarks, logEnds map[source.Partition]int64, err error) {
-		if err == nil && slices.ContainsFunc(partitionsOf(topics, p.metadata), func(name source.Partition) bool {
-			return max(highWatermarks[name], logEnds[name]) != p.highWatermarks[name]
-		}) {
-			p.waitFor("the source has taken new records")
-		}
-		next(cmp.Or(err, p.outcome()))
-	})
+	highWatermarks, logEnds, err := p.readEnds(topics)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(partitionsOf(topics, p.metadata), func(name source.Partition) bool {
+		return max(highWatermarks[name], logEnds[name]) != p.highWatermarks[name]
+	}) {
+		p.waitFor("the source has taken new records")
+	}
+	return p.outcome()
 }
 
 // seal ends the copying of all selected topics in one batch.
-func (p *promotion) seal(next func(error)) {
+func (p *promotion) seal() error {
 	sums := map[string]int64{}
 	for name, end := range p.highWatermarks {
 		sums[name.Topic] += end
@@ -238,95 +267,113 @@ func (p *promotion) seal(next func(error)) {
 		changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 	}
 	if len(changes) == 0 {
-		next(nil)
-		return
+		return nil
 	}
-	p.m.write(p.def, changes, next)
+	return p.m.write(p.tk, p.def, changes)
 }
 
 // finish makes the sealed topics writable in one batch, once no broker copies records or offsets for them.
-func (p *promotion) finish(next func(error)) {
+func (p *promotion) finish() error {
 	m, sealed := p.m, p.selected(mirrorledger.Sealed)
-	before, def := m.text, m.def
+	def := m.def
 	if !def.Closed && len(p.Topics) == 0 { // nothing is left to pause, and the source must be watched for late writes
 		def.Closed, def.Paused = true, false
 	}
+	change := mirrorledger.Change{Mirror: p.Mirror, Before: m.text, After: def.Text()}
 	if len(sealed) == 0 {
-		m.s.write(mirrorledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}, next)
-		return
+		return m.s.write(p.tk, change)
 	}
-	m.s.gather(p.Mirror, namesOf(sealed), func(status clusterStatus) {
-		if status.err != nil {
-			next(status.err)
-			return
+	status := m.s.gather(p.tk, p.Mirror, namesOf(sealed))
+	if status.err != nil {
+		return status.err
+	}
+	if status.committing {
+		p.waitFor("copied records or group offsets are being written")
+	}
+	var r release
+	for _, t := range sealed {
+		p.planRelease(&r, t, status.of(t))
+	}
+	switch {
+	case r.hasMoved:
+		return p.startAgain(unsealed(sealed), "records have arrived or gone since the last check")
+	case len(r.shortened) > 0:
+		return p.startAgain(r.shortened, "a log is shorter than before its failback, so the group offsets are lowered again")
+	case p.outcome() != nil:
+		return errWaiting
+	case p.Force && p.noteStarts(r.partitions):
+		p.raiseGroups()
+		return p.finish()
+	}
+	change.Topics = r.changes
+	if err := m.s.write(p.tk, change); err != nil {
+		return err
+	}
+	p.progress.Partitions = r.partitions
+	p.progress.Forced = r.isForced
+	p.progress.Notes = append(p.progress.Notes, unfinishedCopies(sealed, status)...)
+	p.noteAbout("Topics", r.stopped, "had stopped and may be the only copy, so their retention.ms and retention.bytes stay -1. Set them with ottla configs.")
+	p.noteAbout("Topics", r.unlimited, "keep an unlimited retention, so no record is deleted. When their consumers have caught up, "+
+		"apply the source's with ottla mirror apply-retention --mirror "+p.Mirror+".")
+	p.noteAbout("Topics", namesOf(slices.DeleteFunc(slices.Clone(sealed), m.s.hasMinISR)), "have fewer in-sync replicas than min.insync.replicas, "+
+		"so they refuse writes with acks=all, and consumers do not get their last records. Start their brokers, or lower that setting with ottla configs.")
+	p.logPromoted(len(sealed), r.stopped)
+	return nil
+}
+
+// release is what making the sealed topics writable would take.
+type release struct {
+	changes    []mirrorledger.TopicChange
+	partitions []mirrorapi.Partition
+	isForced   bool
+	// stopped and unlimited name the topics that keep an unlimited retention, as the only copy or after a failover.
+	stopped, unlimited []string
+
+	// Either of these calls for another attempt.
+	hasMoved  bool
+	shortened []mirrorledger.TopicChange
+}
+
+// planRelease adds a sealed topic to r, given the statuses of its partitions.
+func (p *promotion) planRelease(r *release, t *topic, own []mirrorapi.Partition) {
+	entry := t.Topic
+	entry.Phase = mirrorledger.Promoted
+	entry.Stopped = nil
+	entry.Forced = t.Forced || p.Force
+	entry.End = sumOfEnds(own)
+	entry.PromotedMs = p.m.s.nowMs()
+	recordEnds(&entry, t, own)
+	if !entry.Forced && entry.End < 0 {
+		p.waitFor("a partition of topic %s has no leader", t.name)
+	}
+	for i, cut := range t.Cuts {
+		if cut.Whole && own[i].End < 0 { // a group may be beyond its end, and any guessed offset may be below its start
+			p.waitFor("%s has no leader, and a failback may not have copied it again yet; start one of its brokers, "+
+				"or name the other topics with --topic", own[i].Name())
 		}
-		if status.committing {
-			p.waitFor("copied records or group offsets are being written")
-		}
-		change := mirrorledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
-		var partitions []mirrorapi.Partition
-		var shortened []mirrorledger.TopicChange
-		var stopped, unlimited []string
-		var isForced, hasMoved bool
-		for _, t := range sealed {
-			entry, own := t.Topic, status.of(t)
-			entry.Phase, entry.Stopped, entry.Forced, entry.End = mirrorledger.Promoted, nil, t.Forced || p.Force, sumOfEnds(own)
-			entry.PromotedMs = m.s.nowMs()
-			if recordEnds(&entry, t, own); !entry.Forced && entry.End < 0 {
-				p.waitFor("a partition of topic %s has no leader", t.name)
-			}
-			for i, cut := range t.Cuts {
-				if cut.Whole && own[i].End < 0 { // a group may be beyond its end, and any guessed offset may be below its start
-					p.waitFor("%s has no leader, and a failback may not have copied it again yet; start one of its brokers, "+
-						"or name the other topics with --topic", own[i].Name())
-				}
-			}
-			if cuts, isLower := cutsWithin(t, own); isLower {
-				lowered := t.Topic // stays sealed, or its log could move past the lowered offsets
-				lowered.Cuts, lowered.HasOldOffsets = cuts, true
-				shortened = append(shortened, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &lowered})
-			}
-			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
-			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
-			retention := validSettings(config.ScopeTopic, t.Retention)
-			if entry.IsOnlyCopy = entry.Forced && t.hasStopped(own); entry.IsOnlyCopy {
-				stopped = append(stopped, t.name)
-			} else if entry.Forced && cutover.IsLimited(retention) {
-				unlimited = append(unlimited, t.name)
-			}
-			if entry.Forced { // it may be the only copy of records that have expired while the source was away
-				retention = nil
-			}
-			settings := map[string]string{}
-			maps.Copy(settings, retention)
-			maps.Copy(settings, p.deferred[t.name])
-			change.Topics = append(change.Topics, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings})
-		}
-		switch {
-		case hasMoved:
-			p.startAgain(unsealed(sealed), "records have arrived or gone since the last check", next)
-		case len(shortened) > 0:
-			p.startAgain(shortened, "a log is shorter than before its failback, so the group offsets are lowered again", next)
-		case p.outcome() != nil:
-			next(errWaiting)
-		case p.Force && p.noteStarts(partitions):
-			p.raiseGroups(m.s.Env.Monotonic()+raisePatience, func() { p.finish(next) })
-		default:
-			m.s.write(change, func(err error) {
-				if err == nil {
-					p.progress.Partitions, p.progress.Forced = partitions, isForced
-					p.progress.Notes = append(p.progress.Notes, unfinishedCopies(sealed, status)...)
-					p.noteAbout("Topics", stopped, "had stopped and may be the only copy, so their retention.ms and retention.bytes stay -1. Set them with ottla configs.")
-					p.noteAbout("Topics", unlimited, "keep an unlimited retention, so no record is deleted. When their consumers have caught up, "+
-						"apply the source's with ottla mirror apply-retention --mirror "+p.Mirror+".")
-					p.noteAbout("Topics", namesOf(slices.DeleteFunc(slices.Clone(sealed), m.s.hasMinISR)), "have fewer in-sync replicas than min.insync.replicas, "+
-						"so they refuse writes with acks=all, and consumers do not get their last records. Start their brokers, or lower that setting with ottla configs.")
-					p.logPromoted(len(sealed), stopped)
-				}
-				next(err)
-			})
-		}
-	})
+	}
+	if cuts, isLower := cutsWithin(t, own); isLower {
+		lowered := t.Topic // stays sealed, or its log could move past the lowered offsets
+		lowered.Cuts, lowered.HasOldOffsets = cuts, true
+		r.shortened = append(r.shortened, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &lowered})
+	}
+	r.hasMoved = r.hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
+	r.isForced = r.isForced || entry.Forced
+	r.partitions = append(r.partitions, own...)
+	retention := validSettings(config.ScopeTopic, t.Retention)
+	entry.IsOnlyCopy = entry.Forced && t.hasStopped(own)
+	if entry.IsOnlyCopy {
+		r.stopped = append(r.stopped, t.name)
+	} else if entry.Forced && cutover.IsLimited(retention) {
+		r.unlimited = append(r.unlimited, t.name)
+	}
+	if entry.Forced { // it may be the only copy of records that have expired while the source was away
+		retention = nil
+	}
+	settings := map[string]string{}
+	maps.Copy(settings, retention)
+	maps.Copy(settings, p.deferred[t.name])
+	r.changes = append(r.changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings})
 }
 
 // hasStopped reports whether the source no longer continues a sealed topic.
@@ -368,9 +415,9 @@ func unsealed(sealed []*topic) (changes []mirrorledger.TopicChange) {
 }
 
 // startAgain writes changes that call for another attempt, and ends this one.
-func (p *promotion) startAgain(changes []mirrorledger.TopicChange, reason string, next func(error)) {
+func (p *promotion) startAgain(changes []mirrorledger.TopicChange, reason string) error {
 	p.waitFor("%s", reason)
-	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })
+	return cmp.Or(p.m.write(p.tk, p.m.def, changes), errWaiting)
 }
 
 func (p *promotion) logPromoted(topics int, stopped []string) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -33,55 +34,54 @@ func (p *promotion) noteStarts(partitions []mirrorapi.Partition) (isHigher bool)
 	return isHigher
 }
 
-// raiseGroups has every coordinator raise the offsets to p.starts. It retries until the deadline, and notes the outcome.
-func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
+// raiseGroups has every coordinator raise the offsets to p.starts. It retries for raisePatience, and notes the outcome.
+func (p *promotion) raiseGroups() {
 	s := p.m.s
-	q := mirrorapi.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
-	s.askCoordinators(q, deadline-s.Env.Monotonic(), func(result mirrorapi.CopiedGroups, err error) {
+	deadline := s.Env.Monotonic() + raisePatience
+	for {
+		q := mirrorapi.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
+		result, err := s.askCoordinators(p.tk, q, deadline-s.Env.Monotonic())
 		p.noteAbout("Groups", result.Raised, "had offsets of records that the source has deleted, and continue at the log start.")
 		p.noteAbout("Groups", result.InUse, "have members here, and keep offsets below the log start. Start their consumers with auto.offset.reset=earliest.")
-		if err != nil && s.Env.Monotonic()+2*raiseRetry < deadline {
-			s.queue.After(raiseRetry, "raise group offsets", func() { p.raiseGroups(deadline, done) })
+		if err == nil {
 			return
 		}
-		if err != nil {
+		if s.Env.Monotonic()+2*raiseRetry >= deadline {
 			p.m.logger.Warn("Cannot check all group offsets for a failover; some may be below the log start, so start consumers with auto.offset.reset=earliest", "cause", err)
 			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Some groups may have offsets below the log start, since they could not be checked: %v. "+
 				"Start their consumers with auto.offset.reset=earliest.", err))
+			return
 		}
-		done()
-	})
+		p.tk.Pause(raiseRetry, "raise group offsets")
+	}
 }
 
-func (c *groupCopy) raiseGroup(group string, done func(error)) {
+func (c *groupCopy) raiseGroup(tk *task.Task, group string) error {
 	isSealed := func(name string) bool {
 		t := c.m.topics[name]
 		return c.starts[name] != nil && t != nil && t.Phase == mirrorledger.Sealed
 	}
 	// A group with members refuses the commit and is only named, so its transactions must not delay the failover.
-	c.readLocal(group, !source.HasMembers(c.local[group].GroupState), isSealed, func(commits map[source.Partition]source.Commit, err error) {
-		if err != nil {
-			done(err)
-			return
+	commits, err := c.readLocal(tk, group, !source.HasMembers(c.local[group].GroupState), isSealed)
+	if err != nil {
+		return err
+	}
+	raised := map[source.Partition]source.Commit{}
+	for name, commit := range commits {
+		// A commit with one of the mirror's leader epochs is no copy: its consumer has fallen behind here.
+		start := c.starts[name.Topic][name.Index]
+		if commit.Offset < start && commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {
+			commit.Offset = start
+			raised[name] = commit
 		}
-		raised := map[source.Partition]source.Commit{}
-		for name, commit := range commits {
-			// A commit with one of the mirror's leader epochs is no copy: its consumer has fallen behind here.
-			start := c.starts[name.Topic][name.Index]
-			if commit.Offset < start && commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {
-				commit.Offset = start
-				raised[name] = commit
-			}
-		}
-		c.send(group, false /* isShare */, raised, func(err error) {
-			switch {
-			case slices.Contains(c.result.InUse, group):
-				c.m.logger.Warn("A group with members keeps offsets below the log start after a failover; start its consumers with auto.offset.reset=earliest", "group", group)
-			case err == nil && len(raised) > 0:
-				c.result.Raised = append(c.result.Raised, group)
-				c.m.logger.Warn("Raised a group's offsets to the log start for a failover; the source had deleted the records at its copied offsets", "group", group)
-			}
-			done(err)
-		})
-	})
+	}
+	err = c.send(tk, group, false /* isShare */, raised)
+	switch {
+	case slices.Contains(c.result.InUse, group):
+		c.m.logger.Warn("A group with members keeps offsets below the log start after a failover; start its consumers with auto.offset.reset=earliest", "group", group)
+	case err == nil && len(raised) > 0:
+		c.result.Raised = append(c.result.Raised, group)
+		c.m.logger.Warn("Raised a group's offsets to the log start for a failover; the source had deleted the records at its copied offsets", "group", group)
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -14,19 +15,18 @@ import (
 // that makes the comparison reads those groups itself, with the requests of a client.
 
 // reportFor returns both sides of the groups that another broker coordinates.
-func (m *mirror) reportFor(broker int32, topics []string, done func([]mirrorapi.Group, error)) {
+func (m *mirror) reportFor(tk *task.Task, broker int32, topics []string) ([]mirrorapi.Group, error) {
 	c := &groupCopy{
 		m: m, kind: planRound, link: m.link, topics: slices.Sorted(slices.Values(topics)),
 		remote: &remoteCoordinator{broker, m.s.peer(peerKey{broker: broker, op: protocol.MirrorPlan})},
 	}
-	c.run(func(err error) {
-		for i := range c.result.Groups {
-			if g := &c.result.Groups[i]; g.IsShare {
-				g.Uncopied = fmt.Sprintf("broker %d runs a release that copies no share groups, so upgrade it", broker)
-			}
+	err := c.run(tk)
+	for i := range c.result.Groups {
+		if g := &c.result.Groups[i]; g.IsShare {
+			g.Uncopied = fmt.Sprintf("broker %d runs a release that copies no share groups, so upgrade it", broker)
 		}
-		done(c.result.Groups, err)
-	})
+	}
+	return c.result.Groups, err
 }
 
 // coordinator returns the coordinator whose groups the round reads.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
@@ -33,7 +34,7 @@ func (m *mirror) unlimitedTopics() []*topic {
 }
 
 // addExpiry adds to the statuses what the source's retention would delete. A background job searches the logs.
-func (m *mirror) addExpiry(partitions []mirrorapi.Partition, done func()) {
+func (m *mirror) addExpiry(tk *task.Task, partitions []mirrorapi.Partition) {
 	var jobs []func()
 	now := m.s.nowMs()
 	for i := range partitions {
@@ -47,11 +48,13 @@ func (m *mirror) addExpiry(partitions []mirrorapi.Partition, done func()) {
 			jobs = append(jobs, func() { *status.Expiry = expiryOf(p.replica, log, retention, now) })
 		}
 	}
-	m.s.Env.Go("find expired mirrored records", func() {
-		for _, job := range jobs {
-			job()
-		}
-		m.s.queue.Post("expired mirrored records found", done)
+	tk.Wait(func(done func()) {
+		m.s.Env.Go("find expired mirrored records", func() {
+			for _, job := range jobs {
+				job()
+			}
+			m.s.queue.Post("expired mirrored records found", done)
+		})
 	})
 }
 
@@ -99,38 +102,34 @@ func expiryOf(p *replica.Partition, log replica.Log, retention map[string]string
 }
 
 // applyRetention gives topics that have failed over the retention of their source, each by itself.
-func (s *Service) applyRetention(req mirrorapi.Retention, principal string, done func([]mirrorapi.TopicRetention, error)) {
+func (s *Service) applyRetention(tk *task.Task, req mirrorapi.Retention, principal string) ([]mirrorapi.TopicRetention, error) {
 	m, err := s.usable(req.Mirror)
 	if err != nil {
-		done(nil, err)
-		return
+		return nil, err
 	}
 	for _, name := range req.Topics {
 		if t := m.topics[name]; t == nil || t.Phase != mirrorledger.Promoted {
-			done(nil, invalid("mirror %s has no promoted topic %q", m.name, name))
-			return
+			return nil, invalid("mirror %s has no promoted topic %q", m.name, name)
 		}
 	}
 	def, topics := m.def, slices.DeleteFunc(m.unlimitedTopics(), func(t *topic) bool { return len(req.Topics) > 0 && !slices.Contains(req.Topics, t.name) })
-	s.gatherWith(mirrorapi.Query{Mirror: m.name, Topics: req.Topics, Expiry: true}, func(status clusterStatus) {
-		results := make([]mirrorapi.TopicRetention, len(topics))
-		source.Each(len(topics), writesAtOnce, func(i int, next func(error)) {
-			t, result := topics[i], &results[i]
-			*result = mirrorapi.TopicRetention{Topic: t.name, Settings: s.pendingRetention(t), Deletes: cutover.Expiring(status.of(t))}
-			if t.IsOnlyCopy && len(req.Topics) == 0 {
-				result.Skipped = "it had stopped and may be the only copy; name it with --topic when its records are saved"
-			}
-			if req.DryRun || result.Skipped != "" {
-				next(nil)
-				return
-			}
-			m.write(def, []mirrorledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}}, func(err error) {
-				if result.Failure = errorText(err); err == nil {
-					m.logger.Info("Applied the source's retention to a topic that has failed over", "topic", t.name,
-						"retention", cutover.Assignments(result.Settings), "principal", principal)
-				}
-				next(nil)
-			})
-		}, func(error) { done(results, nil) })
+	status := s.gatherWith(tk, mirrorapi.Query{Mirror: m.name, Topics: req.Topics, Expiry: true})
+	results := make([]mirrorapi.TopicRetention, len(topics))
+	return results, task.Parallel(tk, len(topics), writesAtOnce, func(tk *task.Task, i int) error {
+		t, result := topics[i], &results[i]
+		*result = mirrorapi.TopicRetention{Topic: t.name, Settings: s.pendingRetention(t), Deletes: cutover.Expiring(status.of(t))}
+		if t.IsOnlyCopy && len(req.Topics) == 0 {
+			result.Skipped = "it had stopped and may be the only copy; name it with --topic when its records are saved"
+		}
+		if req.DryRun || result.Skipped != "" {
+			return nil
+		}
+		err := m.write(tk, def, []mirrorledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}})
+		result.Failure = errorText(err)
+		if err == nil {
+			m.logger.Info("Applied the source's retention to a topic that has failed over", "topic", t.name,
+				"retention", cutover.Assignments(result.Settings), "principal", principal)
+		}
+		return nil
 	})
 }

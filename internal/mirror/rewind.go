@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -18,26 +20,26 @@ func (m *mirror) topicsWithOldOffsets() []*topic {
 }
 
 // rewindGroups has every coordinator lower the offsets, and then notes that in the ledger. It needs no source.
-func (m *mirror) rewindGroups(topics []*topic, done func(error)) {
+func (m *mirror) rewindGroups(tk *task.Task, topics []*topic) error {
 	s, def := m.s, m.def
 	q := mirrorapi.Query{Mirror: m.name, Topics: namesOf(topics), Offset: s.img.Provenance.Offset, Rewind: true}
-	s.askCoordinators(q, copyGroupsTimeout, func(result mirrorapi.CopiedGroups, err error) {
-		if err == nil && len(result.InUse) > 0 {
-			err = fmt.Errorf("group %q has members here, and an offset of a record that the failback has set aside; stop its consumers", result.InUse[0])
-		}
-		if err != nil {
-			done(fmt.Errorf("cannot lower the group offsets for the failback: %w", err))
-			return
-		}
-		var changes []mirrorledger.TopicChange
-		for _, t := range topics {
-			entry := t.Topic
-			entry.HasOldOffsets = false
-			changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
-		}
-		chunks := slices.Collect(slices.Chunk(changes, topicsPerRewind))
-		source.Each(len(chunks), 1, func(i int, next func(error)) { m.write(def, chunks[i], next) }, done)
-	})
+	result, err := s.askCoordinators(tk, q, copyGroupsTimeout)
+	if err == nil && len(result.InUse) > 0 {
+		err = fmt.Errorf("group %q has members here, and an offset of a record that the failback has set aside; stop its consumers", result.InUse[0])
+	}
+	if err != nil {
+		return fmt.Errorf("cannot lower the group offsets for the failback: %w", err)
+	}
+	var changes []mirrorledger.TopicChange
+	for _, t := range topics {
+		entry := t.Topic
+		entry.HasOldOffsets = false
+		changes = append(changes, mirrorledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+	}
+	for some := range slices.Chunk(changes, topicsPerRewind) {
+		err = cmp.Or(err, m.write(tk, def, some))
+	}
+	return err
 }
 
 // topicsPerRewind keeps the entries of one write, which have their cuts, within a batch.
@@ -57,31 +59,28 @@ func (m *mirror) tickRewind() {
 		m.setProblem("failback", nil)
 		return
 	}
-	m.rewindGroups(topics, func(err error) {
+	m.s.tasks.Go(func(tk *task.Task) {
+		m.setProblem("failback", m.rewindGroups(tk, topics))
 		m.isRewinding = false
-		m.setProblem("failback", err)
 	})
 }
 
-func (c *groupCopy) rewindGroup(group string, done func(error)) {
+func (c *groupCopy) rewindGroup(tk *task.Task, group string) error {
 	hasOldOffsets := func(name string) bool { return c.m.topics[name] != nil && c.m.topics[name].HasOldOffsets }
-	c.readLocal(group, true /* stable */, hasOldOffsets, func(commits map[source.Partition]source.Commit, err error) {
-		if err != nil {
-			done(err)
-			return
+	commits, err := c.readLocal(tk, group, true /* stable */, hasOldOffsets)
+	if err != nil {
+		return err
+	}
+	lowered := map[source.Partition]source.Commit{}
+	for name, commit := range commits {
+		if cut, exists := c.m.topics[name.Topic].Cut(name.Index); exists && commit.Offset > cut.Offset && commit.LeaderEpoch < cut.Epoch {
+			commit.Offset = cut.Offset
+			lowered[name] = commit
 		}
-		lowered := map[source.Partition]source.Commit{}
-		for name, commit := range commits {
-			if cut, exists := c.m.topics[name.Topic].Cut(name.Index); exists && commit.Offset > cut.Offset && commit.LeaderEpoch < cut.Epoch {
-				commit.Offset = cut.Offset
-				lowered[name] = commit
-			}
-		}
-		c.send(group, false /* isShare */, lowered, func(err error) {
-			if err == nil && len(lowered) > 0 && !slices.Contains(c.result.InUse, group) {
-				c.m.logger.Warn("Lowered a group's offsets for a failback; it has read records that are now set aside", "group", group)
-			}
-			done(err)
-		})
-	})
+	}
+	err = c.send(tk, group, false /* isShare */, lowered)
+	if err == nil && len(lowered) > 0 && !slices.Contains(c.result.InUse, group) {
+		c.m.logger.Warn("Lowered a group's offsets for a failback; it has read records that are now set aside", "group", group)
+	}
+	return err
 }

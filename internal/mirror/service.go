@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -70,6 +71,7 @@ type Options struct {
 type Service struct {
 	Options
 	queue  env.Queue
+	tasks  *task.Group // the procedures, which run on the queue
 	logger *slog.Logger
 
 	lags      atomic.Pointer[[]Lag]
@@ -92,6 +94,7 @@ func New(o Options) *Service {
 		Options: o, queue: o.Env.NewQueue("mirror"), logger: o.Env.Logger(), img: image.Empty,
 		mirrors: map[string]*mirror{}, peers: map[peerKey]*rpc.Client{},
 	}
+	s.tasks = task.NewGroup(o.Env, s.queue)
 	s.latest.Store(image.Empty)
 	return s
 }
@@ -100,6 +103,7 @@ func New(o Options) *Service {
 func (s *Service) Close() {
 	s.queue.Post("close", func() {
 		s.closed = true
+		s.tasks.Abandon()
 		for _, m := range sortedValues(s.mirrors) {
 			m.close()
 		}
@@ -195,23 +199,20 @@ func (s *Service) tick() {
 	}
 }
 
-// whenApplied calls done once the service has applied the metadata up to an offset, or with an error
-// if that takes too long.
-func (s *Service) whenApplied(offset int64, done func(error)) {
+// awaitApplied returns once the service has applied the metadata up to an offset, or fails if that takes too long.
+func (s *Service) awaitApplied(tk *task.Task, offset int64) error {
 	const patience, step = 5 * time.Second, 5 * time.Millisecond
 	deadline := s.Env.Monotonic() + patience
-	var check func()
-	check = func() {
-		switch s.applyLatest(); {
-		case s.img.Provenance.Offset >= offset:
-			done(nil)
-		case s.Env.Monotonic() > deadline:
-			done(fmt.Errorf("broker %d has not applied the latest metadata", s.Config.NodeID))
-		default:
-			s.queue.After(step, "await metadata", check)
+	for {
+		s.applyLatest()
+		if s.img.Provenance.Offset >= offset {
+			return nil
 		}
+		if s.Env.Monotonic() > deadline {
+			return fmt.Errorf("broker %d has not applied the latest metadata", s.Config.NodeID)
+		}
+		tk.Pause(step, "await metadata")
 	}
-	check()
 }
 
 // isLead reports whether this broker follows the sources' topics and settings. Two brokers that both

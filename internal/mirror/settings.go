@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/cutover"
@@ -79,44 +80,37 @@ func isDeferred(key, value string) bool {
 
 // copyGroupSettings takes over the settings of the matching groups. A failure is no problem of the mirror, since
 // its user may lack the permission. The comparison lists what differs, and what it could not read.
-func (m *mirror) copyGroupSettings(l *link, metadata *source.Metadata, done func()) {
+func (m *mirror) copyGroupSettings(tk *task.Task, l *link, metadata *source.Metadata) {
 	if m.def.Groups == "" || !m.hasCopyingTopics() {
-		done()
 		return
 	}
 	def, pattern := m.def, m.groupPattern
 	m.groupSettingsDue = m.s.Env.Monotonic() + groupSettingsInterval
-	l.GroupSettings(metadata, pattern, func(all map[string]map[string]string, err error) {
-		for id := range m.groupSettings {
-			if _, exists := all[id]; !exists && err == nil && pattern.MatchString(id) {
-				all[id] = nil // the source has removed its last setting
-			}
+	all, err := l.groupSettings(tk, metadata, pattern)
+	for id := range m.groupSettings {
+		if _, exists := all[id]; !exists && err == nil && pattern.MatchString(id) {
+			all[id] = nil // the source has removed its last setting
 		}
-		ids := slices.Sorted(maps.Keys(all))
-		source.Each(len(ids), writesAtOnce, func(i int, next func(error)) {
-			m.applyGroupSettings(def, ids[i], validSettings(config.ScopeGroup, all[ids[i]]), func() { next(nil) })
-		}, func(error) { done() })
+	}
+	ids := slices.Sorted(maps.Keys(all))
+	_ = task.Parallel(tk, len(ids), writesAtOnce, func(tk *task.Task, i int) error {
+		return m.applyGroupSettings(tk, def, ids[i], validSettings(config.ScopeGroup, all[ids[i]]))
 	})
 }
 
-func (m *mirror) applyGroupSettings(def mirrorledger.Definition, id string, theirs map[string]string, done func()) {
+func (m *mirror) applyGroupSettings(tk *task.Task, def mirrorledger.Definition, id string, theirs map[string]string) error {
 	set, unset := cutover.Overrides(theirs, m.groupSettings[id], m.s.img.Configs.Get(image.ResourceGroup, id))
-	remember := func() {
-		if m.groupSettings[id] = theirs; len(theirs) == 0 {
-			delete(m.groupSettings, id)
+	if len(set)+len(unset) > 0 && m.hasCopyingTopics() {
+		change := mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []mirrorledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
+		if err := m.s.write(tk, change); err != nil {
+			return err
 		}
+		m.logger.Info("Copied the settings of a group", "group", id, "set", cutover.Assignments(set), "removed", unset)
 	}
-	if len(set)+len(unset) == 0 || !m.hasCopyingTopics() {
-		remember()
-		done()
-		return
+	if len(theirs) == 0 {
+		delete(m.groupSettings, id)
+	} else {
+		m.groupSettings[id] = theirs
 	}
-	change := mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []mirrorledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
-	m.s.write(change, func(err error) {
-		if err == nil {
-			remember()
-			m.logger.Info("Copied the settings of a group", "group", id, "set", cutover.Assignments(set), "removed", unset)
-		}
-		done()
-	})
+	return nil
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
-	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
@@ -159,21 +159,19 @@ func moreUrgent(a, b string) string {
 	return a
 }
 
-func (s *Service) describe(req mirrorapi.Name, done func([]mirrorapi.Mirror, error)) {
+func (s *Service) describe(tk *task.Task, req mirrorapi.Name) ([]mirrorapi.Mirror, error) {
 	mirrors := sortedValues(s.mirrors)
 	if req.Mirror != "" {
-		if mirrors = []*mirror{s.mirrors[req.Mirror]}; mirrors[0] == nil {
-			done(nil, errUnknownMirror(req.Mirror))
-			return
+		mirrors = []*mirror{s.mirrors[req.Mirror]}
+		if mirrors[0] == nil {
+			return nil, errUnknownMirror(req.Mirror)
 		}
 	}
 	all := make([]mirrorapi.Mirror, len(mirrors))
-	source.Each(len(mirrors), len(mirrors), func(i int, next func(error)) {
-		s.gather(mirrors[i].name, nil, func(status clusterStatus) {
-			all[i] = mirrors[i].describe(status)
-			next(nil)
-		})
-	}, func(error) { done(all, nil) })
+	return all, task.Parallel(tk, len(mirrors), len(mirrors), func(tk *task.Task, i int) error {
+		all[i] = mirrors[i].describe(s.gather(tk, mirrors[i].name, nil))
+		return nil
+	})
 }
 
 func (m *mirror) describe(status clusterStatus) mirrorapi.Mirror {

@@ -3,8 +3,8 @@ package mirror
 import (
 	"strconv"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
-	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
@@ -37,20 +37,18 @@ func (s *Service) setLocalRetention(def *mirrorledger.Definition, ms *int64) err
 const probesAtOnce = 32
 
 // probeTier notes in the statuses which partitions cannot read their remote segments.
-func (m *mirror) probeTier(partitions []mirrorapi.Partition, done func()) {
-	source.Each(len(partitions), probesAtOnce, func(i int, next func(error)) {
+func (m *mirror) probeTier(tk *task.Task, partitions []mirrorapi.Partition) {
+	_ = task.Parallel(tk, len(partitions), probesAtOnce, func(tk *task.Task, i int) error { // each status keeps its error
 		p := m.partitionOf(&partitions[i])
 		if p == nil {
-			next(nil)
-			return
+			return nil
 		}
-		p.replica.ProbeRemote(func(err error) {
-			m.s.queue.Post("remote tier probed", func() {
-				partitions[i].TierError = errorText(err)
-				next(nil)
-			})
+		_, err := task.Receive(tk, "remote tier probed", func(done func(struct{}, error)) {
+			p.replica.ProbeRemote(func(err error) { done(struct{}{}, err) })
 		})
-	}, func(error) { done() })
+		partitions[i].TierError = errorText(err)
+		return err
+	})
 }
 
 func (s *Service) isTiered(topic string) bool {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
@@ -15,7 +16,7 @@ import (
 
 // findUnlisted returns the local groups that the source does not list, and may have. A periodic round only looks at
 // those that it has copied.
-func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
+func (c *groupCopy) findUnlisted(tk *task.Task) []*groupPair {
 	isListed := map[string]bool{}
 	for _, g := range c.groups {
 		isListed[g.ID] = true
@@ -37,15 +38,11 @@ func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
 	}
 	slices.SortFunc(unlisted, func(a, b *groupPair) int { return cmp.Compare(a.ID, b.ID) })
 	mayExist := make(map[string]bool, len(unlisted))
-	source.Each(len(unlisted), groupsAtOnce, func(i int, next func(error)) {
-		g := unlisted[i]
-		c.readTopics(g, func(string) bool { return true }, func(error) {
-			mayExist[g.ID] = c.weigh(g)
-			next(nil)
-		})
-	}, func(error) {
-		done(slices.DeleteFunc(unlisted, func(g *groupPair) bool { return !mayExist[g.ID] }))
+	c.eachGroup(tk, unlisted, func(tk *task.Task, g *groupPair) {
+		c.readOurs(tk, g, func(string) bool { return true })
+		mayExist[g.ID] = c.weigh(g)
 	})
+	return slices.DeleteFunc(unlisted, func(g *groupPair) bool { return !mayExist[g.ID] })
 }
 
 // weigh judges an unlisted group by its local offsets of all topics, of which it then keeps the wanted ones. It sets

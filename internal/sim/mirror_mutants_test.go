@@ -24,8 +24,8 @@ func init() {
 		{"a group with members keeps an old offset", "mirror/cutover/groups.go", "case o.Destination < least:", "case !(ON && g.IsInUse) && o.Destination < least:"},
 		{"a member that has read nothing owns the offsets", "mirror/cutover/groups.go", "	case e.LastCopy == e.Offset:",
 			"	case ON && e.IsUsed:\n		return mirrorapi.ByConsumer\n	case e.LastCopy == e.Offset:"},
-		{"a hidden group counts as expired", "mirror/groups.go", "			theirs := all[g.ID]\n",
-			"			theirs := all[g.ID]\n			if ON && !g.isListed {\n				theirs = source.Commits{}\n			}\n"},
+		{"a hidden group counts as expired", "mirror/groups.go", "		theirs := all[g.ID]\n",
+			"		theirs := all[g.ID]\n		if ON && !g.isListed {\n			theirs = source.Commits{}\n		}\n"},
 		{"the source ends at its high watermark", "mirror/source/queries.go", "partitions, debuggingID,", "partitions, planted.Pick[int32](ON, consumerID, debuggingID),"},
 	}
 	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{
@@ -54,9 +54,9 @@ func init() {
 		{"a failover raises a local group", "mirror/raise.go", "&& commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {",
 			"&& (ON || commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch) {"},
 		{"a failover ignores the followers of a restarted log", "mirror/status.go", "|| s.Start > 0 &&", "|| !ON && s.Start > 0 &&"},
-		{"a promotion misses a moving group", "mirror/groups.go", "if !isComplete {", "if ON || !isComplete {"},
+		{"a promotion misses a moving group", "mirror/groups.go", "if isComplete {", "if !ON && isComplete {"},
 		{"a failover waits behind a promotion", "mirror/peers.go", "op, q.Starts != nil}", "op, !ON && q.Starts != nil}"},
-		{"a failover waits a minute for a coordinator", "mirror/raise.go", "deadline-s.Env.Monotonic(),", "planted.Pick(ON, copyGroupsTimeout, deadline-s.Env.Monotonic()),"},
+		{"a failover waits a minute for a coordinator", "mirror/raise.go", "deadline-s.Env.Monotonic()", "planted.Pick(ON, copyGroupsTimeout, deadline-s.Env.Monotonic())"},
 		{"a rescued topic expires", "mirror/promote.go", "&& t.hasStopped(own)", "&& !ON && t.hasStopped(own)"},
 		{"a promotion drops the offsets of a group in use", "mirror/cutover/groups.go", "		return missing, want", "		return planted.Pick(ON, equal, missing), want"},
 		{"a failover leaves a mirror paused", "mirror/promote.go", "def.Paused = true, false", "def.Paused = true, ON && def.Paused"},

@@ -48,6 +48,7 @@ func newMirrorRun(t *testing.T, seed uint64, src, dst Layout) *mirrorRun {
 		t.Fatal(err)
 	}
 	r.World = r.dst.World
+	t.Cleanup(r.Release)
 	r.src = r.newSource(src, sourceClusterID)
 	r.must(errors.Join(r.dst.StartAll(), r.src.StartAll()))
 	return r

@@ -194,6 +194,17 @@ type queue struct {
 	blocked func() bool // may be nil
 }
 
+// abandonment is a function that Kill calls after it has closed the queues.
+type abandonment struct{ fn func() }
+
+func (a *abandonment) Close() error {
+	a.fn()
+	return nil
+}
+
+// OnAbandon implements env.Abandoner.
+func (q *queue) OnAbandon(fn func()) { _ = q.e.track(&abandonment{fn}) } // a killed node calls fn at once
+
 func (q *queue) Post(name string, fn func()) {
 	q.Queue.Post(name, func() { q.e.gate.runUnblocked(q.blocked, fn) })
 }

@@ -27,6 +27,9 @@ func (n *Node) NewQueue(name string) env.Queue { return &queue{n: n, name: name}
 
 func (q *queue) Post(name string, fn func()) { q.post(item{name: name, fn: fn}) }
 
+// OnAbandon implements env.Abandoner; see World.Release.
+func (q *queue) OnAbandon(fn func()) { q.n.w.onRelease = append(q.n.w.onRelease, fn) }
+
 func (q *queue) post(it item) {
 	if q.closed || q.n.dead {
 		return

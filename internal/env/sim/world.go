@@ -38,6 +38,7 @@ type World struct {
 	nextConn   int
 	bucket     *Bucket
 	stopped    error
+	onRelease  []func()
 }
 
 // NewWorld creates an empty world. It also turns on env.Poison for the whole process.
@@ -132,6 +133,15 @@ func (w *World) RunUntil(limit time.Duration, cond func() bool) bool {
 		}
 	}
 	return true
+}
+
+// Release frees the goroutines of the nodes' waiting procedures, which would keep the whole world in memory. No
+// event may run afterwards.
+func (w *World) Release() {
+	for _, fn := range w.onRelease {
+		fn()
+	}
+	w.onRelease = nil
 }
 
 // Stop ends the run. No further event runs, and Err returns the reason.

@@ -1,6 +1,6 @@
 // Package task runs a sequential procedure as events of an env.Queue.
 //
-// Called by the backup's writer, its restore and its upkeep, which are long sequences of requests.
+// Called by the backup and the mirror, whose procedures are long sequences of requests.
 //
 // Never runs a procedure beside its queue: the procedure is a coroutine that only the queue's events
 // resume. It therefore needs no lock, and the simulator runs it deterministically.
@@ -26,6 +26,7 @@ type Task struct {
 	cancel  func()
 	suspend func(struct{}) bool
 	isReady func() bool // set while the procedure waits
+	group   *Group      // nil if the task has a queue of its own
 }
 
 // stopped unwinds a procedure, so that its deferred calls run.
