@@ -18,6 +18,7 @@ var (
 	link        = regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]+))?\)`)
 	codeBlock   = regexp.MustCompile("(?s)```.*?```")
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	packageRow  = regexp.MustCompile("(?m)^\\| `internal/([a-z]+)` \\|")
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
@@ -81,7 +82,7 @@ func hasAnchor(text, anchor string) bool {
 // TestTableOfPackages: ARCHITECTURE.md says of each package below internal what it owns, and of no other.
 func TestTableOfPackages(t *testing.T) {
 	table := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `internal/([a-z]+)` \\|").FindAllStringSubmatch(readPage(t, "ARCHITECTURE.md"), -1) {
+	for _, m := range packageRow.FindAllStringSubmatch(readPage(t, "ARCHITECTURE.md"), -1) {
 		table[m[1]] = true
 		if !there("internal/" + m[1]) {
 			t.Errorf("ARCHITECTURE.md has a line for internal/%s, which is not there", m[1])
@@ -94,6 +95,30 @@ func TestTableOfPackages(t *testing.T) {
 	for _, e := range entries {
 		if e.IsDir() && !table[e.Name()] {
 			t.Errorf("internal/%s has no line in the table of ARCHITECTURE.md", e.Name())
+		}
+	}
+}
+
+// TestLayersOfThePage: no package imports one that ARCHITECTURE.md lists in a higher layer.
+func TestLayersOfThePage(t *testing.T) {
+	layers := map[string]int{}
+	for i, section := range strings.Split(readPage(t, "ARCHITECTURE.md"), "\n### ") {
+		for _, m := range packageRow.FindAllStringSubmatch(section, -1) {
+			layers[m[1]] = i
+		}
+	}
+	layerOf := func(name string) (layer int, isListed bool) {
+		top, _, _ := strings.Cut(name, "/")
+		layer, isListed = layers[top]
+		return layer, isListed
+	}
+	for _, p := range load(t) {
+		upper, isListed := layerOf(p.name)
+		for what, files := range p.imports {
+			name, _ := ours(what)
+			if lower, isOurs := layerOf(name); isListed && isOurs && lower < upper {
+				t.Errorf("%s imports %s, which ARCHITECTURE.md has in a higher layer", files[0], name)
+			}
 		}
 	}
 }

@@ -122,6 +122,7 @@ config < security/certs < security/oauth;
 env/awsauth, security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
+env < env/task < mirror;
 metadata/acl, kerr, record, rpc < mirror/source;
 protocol/mirrorapi < mirror/cutover;
 metadata/mirrorledger < mirror/aclplan;
@@ -129,7 +130,6 @@ replica < mirror/deletions;
 mirror/aclplan, mirror/cutover, mirror/deletions, mirror/source, security < mirror < node;
 
 # backups
-env < env/task;
 metadata/acl, uuid, env/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source < backup;
@@ -257,11 +257,12 @@ const module = "github.com/ottla-io/ottla"
 
 // source is a package as its files say.
 type source struct {
-	name    string // as in the picture
-	dir     string
-	doc     bool
-	imports map[string][]string // import path to the files, tests not counted
-	threads []string            // places of go statements and channels
+	name      string // as in the picture
+	dir       string
+	doc       bool
+	saysNever bool
+	imports   map[string][]string // import path to the files, tests not counted
+	threads   []string            // places of go statements and channels
 }
 
 func TestPackages(t *testing.T) {
@@ -269,6 +270,9 @@ func TestPackages(t *testing.T) {
 	for _, p := range load(t) {
 		if !p.doc {
 			t.Errorf("%s has no package comment: say what it owns, who calls it and what it never does", p.dir)
+		}
+		if !p.saysNever && !strings.HasPrefix(p.name, "/") && !among(p.name, "protocol/gen", "protocol/protocoltest") {
+			t.Errorf("the comment of %s does not say what the package never does", p.dir)
 		}
 		if strings.HasPrefix(p.name, "/test/") || strings.HasPrefix(p.name, "/bench") || strings.HasPrefix(p.name, "/examples") || p.name == "/packaging" {
 			continue
@@ -466,6 +470,7 @@ func (p *source) add(name, rel string) error {
 		return err
 	}
 	p.doc = p.doc || f.Doc != nil && len(strings.TrimSpace(f.Doc.Text())) > 20
+	p.saysNever = p.saysNever || strings.Contains(strings.ToLower(f.Doc.Text()), "never")
 	if strings.HasSuffix(rel, "_test.go") {
 		return nil
 	}

@@ -1,4 +1,6 @@
 // Package access owns the tools that say who may do what: acls and delegation-tokens.
 //
 // Called by cli through the table of tools.
+//
+// Never decides access itself: the cluster's authorizer does.
 package access

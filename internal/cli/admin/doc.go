@@ -3,4 +3,6 @@
 //
 // Called by the packages of the tools. An ordinary client on franz-go: it knows nothing of the server in the same binary and
 // works against Apache Kafka as well. Prints nothing but, to standard error, that it waits.
+//
+// Never prints a secret of its settings.
 package admin

@@ -3,4 +3,6 @@
 // exit codes.
 //
 // Called by cli, which runs the tools, and by the packages of the tools. Knows none of them, and no cluster.
+//
+// Never ends the process: a tool returns its exit code.
 package command

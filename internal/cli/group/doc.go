@@ -2,4 +2,6 @@
 // reset and delete their offsets.
 //
 // Called by cli through the table of tools.
+//
+// Never resets an offset without --execute.
 package group

@@ -2,4 +2,6 @@
 // what it says: explain and metadata-shell.
 //
 // Called by cli through the table of tools. The reasons themselves are found by internal/observe/explain.
+//
+// Never changes metadata.
 package metadatalog

@@ -2,4 +2,6 @@
 // features and storage.
 //
 // Called by cli through the table of tools, and by metadatalog, which asks who leads.
+//
+// Never formats a directory that has a meta.properties.
 package quorum

@@ -2,4 +2,6 @@
 // lines, and that a restart cannot help.
 //
 // Called by the commands that run as services. It changes nothing outside a systemd unit.
+//
+// Never starts or stops a unit.
 package systemd

@@ -5,4 +5,6 @@
 // goroutine while nobody writes to that copy.
 //
 // It has no more methods than these two need: the compiler makes each of them for every type of keys and values.
+//
+// Never takes a lock.
 package tree

@@ -3,4 +3,6 @@
 //
 // Called by the other tiered packages. It does no I/O and takes no lock. A Segment is immutable, so
 // any goroutine may keep one.
+//
+// Never reads or writes the topic itself.
 package catalog

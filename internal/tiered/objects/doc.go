@@ -3,4 +3,6 @@
 //
 // Called by the other tiered packages, from any goroutine. It does no I/O, and refuses a manifest
 // of any variant that it cannot read exactly.
+//
+// Never decides what is uploaded or deleted.
 package objects

@@ -3,4 +3,6 @@
 //
 // They keep the properties that Kafka documents (balance, stickiness, co-partitioning). Except for
 // Range they need not pick the same member for a partition as Kafka would.
+//
+// Called by the group protocols. Never changes a group.
 package assignor
