@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/poll"
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
@@ -76,11 +77,7 @@ func (s shell) reads(flags, want string) {
 
 func (s shell) until(what string, condition func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	poll.Until(s.T, time.Minute, what, condition)
 }
 
 func numberedLines(from, to, width int) string {

@@ -11,15 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for ctx := within(t); !holds(); <-time.After(10 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatal("still waiting for", what)
-		}
-	}
+	poll.Until(t, 3*time.Minute, what, holds)
 }
 
 // owners follows which client has which partition, and fails the test if two have the same.

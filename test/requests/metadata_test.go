@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 // metadataRequest asks for topics: nil is all of them.
@@ -127,10 +127,5 @@ func TestAutoCreation(t *testing.T) {
 // eventually asks again and again: what is being made has no event that a client could wait for.
 func (n *node) eventually(what string, ok func() bool) {
 	n.t.Helper()
-	for end := time.Now().Add(patience); !ok(); {
-		if time.Now().After(end) {
-			n.t.Fatalf("%s: it did not come", what)
-		}
-		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // another process is being waited for
-	}
+	poll.Until(n.t, patience, what, ok)
 }

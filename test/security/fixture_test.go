@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }
@@ -41,13 +42,7 @@ func check(t testing.TB, err error) {
 
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		if err := try(); err == nil {
-			return
-		} else if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
+	poll.UntilSuccess(t, patience, what, try)
 }
 
 // file writes lines to a new file and returns its path.

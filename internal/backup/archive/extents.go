@@ -16,9 +16,6 @@ type Piece struct {
 	Position int64
 }
 
-// IsHole reports whether the piece stands for records that are lost.
-func (p Piece) IsHole() bool { return p.Key == "" }
-
 // Offsets prints the piece's offsets.
 func (p Piece) Offsets() string { return fmt.Sprintf("offsets %d to %d", p.From, p.To-1) }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/poll"
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
@@ -53,11 +54,7 @@ func newOutage(t *testing.T, props map[string]string) outage {
 
 func (o outage) until(what string, condition func() bool) {
 	o.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			o.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	poll.Until(o.T, time.Minute, what, condition)
 }
 
 // awaitLeader returns when the leader serves the partition. With acks=0, an earlier write would be lost.

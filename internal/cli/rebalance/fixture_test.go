@@ -19,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 var patience = flag.Duration("patience", time.Minute, "how long a test waits for an event")
@@ -56,14 +57,7 @@ func newFixture(t *testing.T, brokers int, more ...ottlatest.Option) *fixture {
 
 func (f *fixture) await(what string, is func() bool) {
 	f.t.Helper()
-	deadline, poll := time.After(*patience), time.Tick(10*time.Millisecond)
-	for !is() {
-		select {
-		case <-deadline:
-			f.t.Fatalf("waited in vain for %s", what)
-		case <-poll:
-		}
-	}
+	poll.Until(f.t, *patience, what, is)
 }
 
 func (f *fixture) tryCreate(topic string, replicas ...[]int32) error {

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"io"
 	"net"
-	"runtime"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 // acceptedPair returns a client's socket and the listener's side of its connection.
@@ -154,24 +154,17 @@ func TestAReceiveBufferShrinksOnlyOnceItsWindowHasClosed(t *testing.T) {
 	if window() == 0 {
 		t.Skip("this kernel does not report the receive window")
 	}
-	until := func(what string, condition func() bool) {
-		for deadline := time.Now().Add(time.Minute); !condition(); runtime.Gosched() {
-			if time.Now().After(deadline) {
-				t.Fatalf("timed out waiting for %s", what)
-			}
-		}
-	}
 	const limit = 16 << 10
 	if _, err := client.Write(make([]byte, 2*limit)); err != nil {
 		t.Fatal(err)
 	}
-	until("the bytes", func() bool { return k.buffers.unread() == 2*limit })
+	poll.Until(t, time.Minute, "the bytes", func() bool { return k.buffers.unread() == 2*limit })
 	k.LimitReceiveBuffer(limit)
 	if size := socketOption(t, k, unix.SO_RCVBUF); size < 2*limit+int(window()) {
 		t.Fatalf("a buffer of %d bytes has %d unread ones and a window of %d", size, 2*limit, window())
 	}
 	go client.Write(make([]byte, 1<<20)) //nolint:errcheck // it ends with the connection
-	until("a closed window", func() bool { return window() == 0 })
+	poll.Until(t, time.Minute, "a closed window", func() bool { return window() == 0 })
 	k.LimitReceiveBuffer(limit)
 	if size := socketOption(t, k, unix.SO_RCVBUF); size != limit {
 		t.Errorf("the full buffer has a size of %d, want %d", size, limit)

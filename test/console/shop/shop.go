@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 // Markup is a name that runs a script wherever it is not escaped.
@@ -52,13 +54,7 @@ func CreateTopic(t testing.TB, client *kgo.Client, name string, partitions int32
 // Eventually waits until a condition returns nil.
 func Eventually(t testing.TB, condition func() error) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := condition(); err != nil; err = condition() {
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	poll.UntilSuccess(t, time.Minute, "the condition", condition)
 }
 
 // Commit stores a group's offset of partition 0.

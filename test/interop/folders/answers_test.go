@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 // The topics of the handover, with their settings.
@@ -160,11 +161,7 @@ func write(t *testing.T, c *servertest.Cluster, topics []string) {
 // eventually waits for what a server does by itself.
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for ctx := deadline(t); !done(); time.Sleep(50 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("never seen: %s", what)
-		}
-	}
+	poll.Until(t, time.Minute, what, done)
 }
 
 // settle writes transactions.

@@ -48,20 +48,13 @@ func java(t *testing.T, args ...string) *exec.Cmd {
 func format(t *testing.T, static bool) *node {
 	t.Helper()
 	port := servertest.FreePorts(t, 1)[0]
-	dir := t.TempDir()
-	n := &node{t: t, dir: dir, file: filepath.Join(dir, "server.properties"), log: filepath.Join(dir, "data", "__cluster_metadata-0")}
 	voters, how := fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", port), []string{"--standalone"}
 	if static {
 		voters, how = fmt.Sprintf("controller.quorum.voters=1@127.0.0.1:%d", port), nil
 	}
-	text := strings.Join([]string{
-		"process.roles=controller", "node.id=1", "controller.listener.names=CONTROLLER", "listener.security.protocol.map=CONTROLLER:PLAINTEXT",
-		voters, fmt.Sprintf("listeners=CONTROLLER://127.0.0.1:%d", port), "log.dirs=" + filepath.Join(dir, "data"),
-		"metadata.log.max.snapshot.interval.ms=1000", "metadata.log.max.record.bytes.between.snapshots=100",
-	}, "\n")
-	if err := os.WriteFile(n.file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	c := servertest.NodeOf(t, 1, "controller", fmt.Sprintf("CONTROLLER://127.0.0.1:%d", port), voters,
+		[]string{"metadata.log.max.snapshot.interval.ms=1000", "metadata.log.max.record.bytes.between.snapshots=100"})
+	n := &node{t: t, dir: c.Dir, file: c.Properties, log: filepath.Join(c.Data, "__cluster_metadata-0")}
 	args := append([]string{"kafka.tools.StorageTool", "format", "-t", clusterID, "-c", n.file}, how...)
 	if out, err := java(t, args...).CombinedOutput(); err != nil {
 		t.Fatalf("format: %v\n%s", err, out)

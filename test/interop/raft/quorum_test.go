@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }
@@ -294,12 +295,7 @@ func (q *quorum) sameLogs() {
 // waitFor waits until something holds; other processes are part of it.
 func waitFor(t *testing.T, what string, limit time.Duration, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); !holds(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %s still not: %s", limit, what)
-		}
-		<-time.After(50 * time.Millisecond)
-	}
+	poll.Until(t, limit, what, holds)
 }
 
 // lastOffset is that of the last record of a controller.

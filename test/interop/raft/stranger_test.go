@@ -4,8 +4,7 @@ package raft
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -37,15 +36,12 @@ func TestStrangers(t *testing.T) {
 // stranger starts a controller that is in no voter set.
 func stranger(t *testing.T, id, bootstrap, cluster string) *servertest.Server {
 	t.Helper()
-	dir := t.TempDir()
-	c := &servertest.Cluster{Dir: dir, Properties: filepath.Join(dir, "server.properties"), Data: filepath.Join(dir, "data")}
-	text := strings.Join([]string{
-		"process.roles=controller", "node.id=" + id, "controller.quorum.bootstrap.servers=" + bootstrap, "controller.listener.names=CONTROLLER",
-		fmt.Sprintf("listeners=CONTROLLER://127.0.0.1:%d", servertest.FreePorts(t, 1)[0]), "listener.security.protocol.map=CONTROLLER:PLAINTEXT", "log.dirs=" + c.Data,
-	}, "\n")
-	if err := os.WriteFile(c.Properties, []byte(text), 0o644); err != nil {
+	nodeID, err := strconv.Atoi(id)
+	if err != nil {
 		t.Fatal(err)
 	}
+	listener := fmt.Sprintf("CONTROLLER://127.0.0.1:%d", servertest.FreePorts(t, 1)[0])
+	c := servertest.NodeOf(t, nodeID, "controller", listener, "controller.quorum.bootstrap.servers="+bootstrap, nil)
 	if out, err := servertest.Ottla(t, "storage", "format", "-t", cluster, "-c", c.Properties, "--no-initial-controllers"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

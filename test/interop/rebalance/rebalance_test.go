@@ -26,6 +26,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 var kafka = flag.Bool("kafka", false, "run Apache Kafka's servers instead of Ottla's")
@@ -163,14 +164,7 @@ func (s *site) ottla(args ...string) string {
 
 func (s *site) await(what string, is func() bool) {
 	s.t.Helper()
-	deadline, poll := time.After(3*time.Minute), time.Tick(20*time.Millisecond)
-	for !is() {
-		select {
-		case <-deadline:
-			s.t.Fatalf("waited in vain for %s", what)
-		case <-poll:
-		}
-	}
+	poll.Until(s.t, 3*time.Minute, what, is)
 }
 
 // load writes numbered records and remembers where each was acknowledged.

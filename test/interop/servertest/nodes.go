@@ -31,12 +31,12 @@ func NodesAt(t testing.TB, controllers, brokers []string, settings ...string) (c
 	}
 	quorum := "controller.quorum.bootstrap.servers=" + strings.Join(controllers, ",")
 	for i, address := range controllers {
-		c := nodeOf(t, firstController+i, "controller", "CONTROLLER://"+address, quorum, settings)
+		c := NodeOf(t, firstController+i, "controller", "CONTROLLER://"+address, quorum, settings)
 		c.Bootstrap, c.how = address, []string{"--initial-controllers", strings.Join(voters, ",")}
 		cs = append(cs, c)
 	}
 	for i, address := range brokers {
-		c := nodeOf(t, 1+i, "broker", "PLAINTEXT://"+address, quorum, settings)
+		c := NodeOf(t, 1+i, "broker", "PLAINTEXT://"+address, quorum, settings)
 		c.Bootstrap, c.how = address, []string{"--no-initial-controllers"}
 		bs = append(bs, c)
 	}
@@ -55,14 +55,15 @@ func Combined(t testing.TB, nodes int, settings ...string) (all []*Cluster) {
 	quorum := "controller.quorum.bootstrap.servers=" + strings.Join(bootstrap, ",")
 	for i := range nodes {
 		address := fmt.Sprintf("127.0.0.1:%d", ports[i])
-		c := nodeOf(t, 1+i, "broker,controller", "PLAINTEXT://"+address+",CONTROLLER://"+bootstrap[i], quorum, settings)
+		c := NodeOf(t, 1+i, "broker,controller", "PLAINTEXT://"+address+",CONTROLLER://"+bootstrap[i], quorum, settings)
 		c.Bootstrap, c.Controller, c.how = address, bootstrap[i], []string{"--initial-controllers", strings.Join(voters, ",")}
 		all = append(all, c)
 	}
 	return all
 }
 
-func nodeOf(t testing.TB, id int, role, listener, quorum string, settings []string) *Cluster {
+// NodeOf writes the settings of one node, which is not formatted yet. FOLDER in a setting stands for its directory.
+func NodeOf(t testing.TB, id int, role, listener, quorum string, settings []string) *Cluster {
 	t.Helper()
 	dir := t.TempDir()
 	c := &Cluster{Dir: dir, Properties: filepath.Join(dir, "server.properties"), Data: filepath.Join(dir, "data"), ID: int32(id)}

@@ -40,29 +40,17 @@ const ClusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
 // New makes a configuration on free ports; nothing is formatted. Settings are added to it.
 func New(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
-	dir := t.TempDir()
 	ports := FreePorts(t, 2)
-	c := &Cluster{Dir: dir, Properties: filepath.Join(dir, "server.properties"), Data: filepath.Join(dir, "data"), Bootstrap: fmt.Sprintf("127.0.0.1:%d", ports[0]), Controller: fmt.Sprintf("127.0.0.1:%d", ports[1]), ID: 1, how: []string{"--standalone"}}
-	text := fmt.Sprintf(`process.roles=broker,controller
-node.id=1
-controller.quorum.bootstrap.servers=127.0.0.1:%[2]d
-listeners=PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d
-advertised.listeners=PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d
-controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
-log.dirs=%[3]s
-offsets.topic.num.partitions=5
-offsets.topic.replication.factor=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-share.coordinator.state.topic.replication.factor=1
-share.coordinator.state.topic.min.isr=1
-group.initial.rebalance.delay.ms=0
-%[4]s
-`, ports[0], ports[1], c.Data, strings.Join(settings, "\n"))
-	if err := os.WriteFile(c.Properties, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	broker, controller := fmt.Sprintf("127.0.0.1:%d", ports[0]), fmt.Sprintf("127.0.0.1:%d", ports[1])
+	listeners := "PLAINTEXT://" + broker + ",CONTROLLER://" + controller
+	c := NodeOf(t, 1, "broker,controller", listeners, "controller.quorum.bootstrap.servers="+controller, append([]string{
+		"advertised.listeners=" + listeners, "offsets.topic.replication.factor=1",
+		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+		"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
+	}, settings...))
+	c.Bootstrap = broker
+	c.Controller = controller
+	c.how = []string{"--standalone"}
 	return c
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }
@@ -105,13 +106,7 @@ func (n *node) refuses(bootstrap, reason string, overrides ...string) {
 
 func eventually(t *testing.T, what string, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		if err := try(); err == nil {
-			return
-		} else if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
+	poll.UntilSuccess(t, 30*time.Second, what, try)
 }
 
 // tool runs one of Ottla's tools, which must succeed.

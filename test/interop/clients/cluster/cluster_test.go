@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/chaos/lab"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -126,12 +127,7 @@ func (c *cluster) within() context.Context {
 // waitFor waits until something is so; it is other processes that make it so.
 func (c *cluster) waitFor(what string, is func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !is(); {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("after a minute still not: %s", what)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
+	poll.Until(c.t, time.Minute, what, is)
 }
 
 // details are what a broker that runs says of the topic; nil if none answers soon, as one that is frozen does not.
