@@ -52,7 +52,7 @@ func (n *Node) onReadBacklog(dir string, isFull bool) {
 	}
 	isNew := n.conditions.Raise(condition.ReadsWaiting, subject, fmt.Sprintf("the limit of %d waiting reads is reached", stall.MaxReads))
 	if isNew {
-		n.env.Logger().Warn("Too many reads wait for a log directory, so further consumers get no records from it; check the disk",
+		n.env.Logger().Warn("Too many reads wait for a log directory, so further consumers get only its cached records; check the disk",
 			"dir", dir, "limit", stall.MaxReads)
 	}
 }

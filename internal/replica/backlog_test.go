@@ -32,7 +32,8 @@ func TestConsumersDoNotJoinAFullBacklogOfReads(t *testing.T) {
 	}
 	meter.EndRead()
 	w.sim.RunFor(3 * stall.Hung)
-	long.check(t, 0, nil, 5000, bytes)
+	long.check(t, 0, nil, 5000, 0) // the goroutine that ends the wait serves others too, so it leaves the disk alone
+	w.fetch(-1, time.Second, 1, part("t", 0)).check(t, 0, nil, 5000, bytes)
 	if isReported {
 		t.Error("the backlog is still reported")
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/flow"
@@ -51,6 +52,10 @@ type Fetch struct {
 	// totalReadableBytes their sum.
 	readableBytes      []int
 	totalReadableBytes int
+	// deferred has the partitions that this fetch leaves out for a busy disk, and isQueued is set while it
+	// reads a partition for which it has queued. See busy_disk.go.
+	deferred map[*Partition]bool
+	isQueued bool
 }
 
 // FetchPart is one partition of a fetch.
@@ -137,6 +142,7 @@ func (f *Fetch) Release() {
 	f.ReplicaID, f.ReplicaEpoch, f.Version, f.ReadCommitted = 0, 0, 0, false
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
+	f.deferred = nil
 	kind, stream := f.kind, f.stream
 	f.m, f.sessionUse, f.done, f.Check, f.idleParts, f.kind, f.stream = nil, sessionUse{}, nil, nil, 0, wholeFetch, nil
 	if cap(f.Parts) <= MaxPooledPartitions {
@@ -343,12 +349,6 @@ func (f *Fetch) readLimit(log Log) int64 {
 	return log.HighWatermark()
 }
 
-// isDeferredBy reports whether a consumer must leave a log's files alone, because too many reads wait for their
-// disk. The fetch then goes on as if the partition had no new records.
-func (f *Fetch) isDeferredBy(log Log) bool {
-	return !f.isFollower() && f.ReplicaID != AnyReplicaReader && !log.AdmitsRead()
-}
-
 // availableBytes returns how many bytes a part could return now. If MinBytes is 1 or less, any
 // record ends the wait, so it returns 1 without reading the log for the exact count.
 func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
@@ -369,12 +369,15 @@ func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
 		return 0, nil
 	case log.IsRemote(part.Offset):
 		return p.RemoteBytes(part.Offset, f.MinBytes), nil
-	case f.isDeferredBy(log):
+	case f.deferred[p]:
 		return 0, nil
 	case f.MinBytes <= 1:
 		return 1, nil
 	}
-	region, err := log.Read(part.Offset, math.MaxInt32, true, readLimit)
+	region, err := f.readFiles(log, part.Offset, math.MaxInt32, true, readLimit)
+	if errors.Is(err, env.ErrDiskBusy) {
+		return f.MinBytes, nil // the consumer's next fetch may queue for the disk
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -14,8 +16,8 @@ import (
 // being a follower. Kafka calls it the debugging consumer.
 const AnyReplicaReader int32 = -2
 
-// fetch reads the partition for one part of a fetch.
-func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
+// fetchOnce reads the partition for one part of a fetch.
+func (p *Partition) fetchOnce(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
 	if part.TopicID != uuid.Zero && part.TopicID != p.ID {
 		return kerr.InconsistentTopicId
 	}
@@ -160,12 +162,12 @@ func (p *Partition) readLocal(log Log, f *Fetch, offset, readLimit int64, maxByt
 			return region, nil
 		}
 	}
-	if f.isDeferredBy(log) {
-		r.IsDeferred = true
-		return Slice{Next: offset}, nil
+	if !f.deferred[p] {
+		region, err := f.readFiles(log, offset, maxBytes, minOne, readLimit)
+		if !errors.Is(err, env.ErrDiskBusy) {
+			return region, err
+		}
 	}
-	if f.kind == pushOnly {
-		return log.ReadAhead(offset, maxBytes, minOne, readLimit)
-	}
-	return log.Read(offset, maxBytes, minOne, readLimit)
+	r.IsDeferred = true
+	return Slice{Next: offset}, nil
 }

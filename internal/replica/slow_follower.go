@@ -2,6 +2,7 @@ package replica
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -71,10 +72,10 @@ func (p *Partition) limitingFollowers(now time.Duration) (ids []int32) {
 
 // warnOfSlowFollowers names each limiting follower with one of its partitions, at most once a minute.
 func (m *Manager) warnOfSlowFollowers(partitions []*Partition, now time.Duration) {
-	found := map[int32]TopicPartition{}
+	found := map[int32]*Partition{}
 	for _, p := range partitions {
 		for _, id := range p.limitingFollowers(now) {
-			found[id] = p.Name()
+			found[id] = p
 		}
 	}
 	if len(found) == 0 || int64(now) < m.nextSlowWarning.Load() {
@@ -82,7 +83,13 @@ func (m *Manager) warnOfSlowFollowers(partitions []*Partition, now time.Duration
 	}
 	m.nextSlowWarning.Store(int64(now + time.Minute))
 	for _, id := range slices.Sorted(maps.Keys(found)) {
-		m.env.Logger().Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk",
-			"follower", id, "topic", found[id].Topic, "partition", found[id].Partition)
+		name, log := found[id].Name(), found[id].Log()
+		logger := m.env.Logger().With("follower", id, "topic", name.Topic, "partition", name.Partition)
+		if log != nil && log.IsDiskContended() {
+			logger.Warn("A follower in the ISR stays seconds behind, because it shares the leader's disk with consumers of old records; "+
+				"check that disk, or give them a quota", "dir", filepath.Dir(log.Dir()))
+			continue
+		}
+		logger.Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk")
 	}
 }

@@ -54,6 +54,16 @@ func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, 
 	return l.readCurrent(segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: upTo})
 }
 
+// ReadForConsumer is Read with one of the consumers' classes, and can therefore fail with env.ErrDiskBusy.
+// The region's bytes are read with env.ConsumerRead.
+func (l *Log) ReadForConsumer(class env.ReadClass, offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+	s, err := l.readCurrent(segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: upTo, Class: class})
+	if s.File != nil {
+		s.File = env.WithReadClass(s.File, env.ConsumerRead)
+	}
+	return s, err
+}
+
 // ReadAhead is Read for a caller that continues at Next without waiting for the receiver of the records.
 // Next is then the receiver's log end offset, so that the following read meets any gap or damage as the
 // receiver's own read would.
@@ -91,7 +101,7 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 	for i := v.find(r.Offset); i < len(v.segments) && r.Offset < r.UpTo; i++ {
 		s := v.segments[i]
 		size, end := v.bounds(i)
-		position, found, err := l.locate(s, r.Offset, size)
+		position, found, err := l.locate(s.Reader(r.Class), r.Offset, size)
 		movesToNext := !found && i < len(v.segments)-1
 		if err := l.checkRead(s, err, movesToNext, r.Offset); err != nil {
 			return Slice{}, err
@@ -145,8 +155,8 @@ func (l *Log) handleDamage(s *segment.Segment, err error, movesToNext bool, from
 
 // locate returns the file position of the first batch of a read. If an earlier read ended at this
 // offset, its cached position saves the index lookup.
-func (l *Log) locate(s *segment.Segment, offset, size int64) (position int64, found bool, err error) {
-	if position, ok := l.cachedPosition(s, offset); ok && position < size {
+func (l *Log) locate(s segment.Reader, offset, size int64) (position int64, found bool, err error) {
+	if position, ok := l.cachedPosition(s.Segment, offset); ok && position < size {
 		return position, true, nil
 	}
 	position, _, found, err = s.Locate(offset, size)
@@ -212,12 +222,12 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 	if err != nil {
 		return Slice{}, err
 	}
-	end, next, err := s.Extent(position, size, segmentEnd, r)
+	end, next, err := s.Reader(r.Class).Extent(position, size, segmentEnd, r)
 	// Check now that the region is readable. An I/O error while the response is being sent would
 	// fail all partitions on the connection. The metadata log, which is the only gapless log, skips
 	// the check because it shares its connection with no other partition.
 	if err == nil && end > position && !l.gapless {
-		err = checkReadable(file, position, end)
+		err = checkReadable(file, r.Class, position, end)
 	}
 	if err != nil || end == position {
 		file.Unpin()
@@ -225,7 +235,7 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 	}
 	if r.ExactNext && (end < size || s != v.active()) {
 		// The receiver cannot append a damaged batch either, and then asks again from its own log end offset.
-		if exact, err := s.OffsetAfter(position, end, size); err == nil && exact > r.Offset {
+		if exact, err := s.Reader(r.Class).OffsetAfter(position, end, size); err == nil && exact > r.Offset {
 			next = exact
 		}
 	}
@@ -268,6 +278,20 @@ func (v view) bytesBelow(offset int64) (bytes int64, err error) {
 
 // AdmitsRead reports whether a client may read the log's files, or too many reads wait for its directory already.
 func (l *Log) AdmitsRead() bool { return l.host.stalls.AdmitsRead() }
+
+// AdmitsCachedRead is AdmitsRead for a read with env.ConsumerReadIfCached.
+func (l *Log) AdmitsCachedRead() bool { return l.host.stalls.AdmitsCachedRead() }
+
+// IsDiskContended reports whether followers have just had to share the log's disk with many consumers.
+func (l *Log) IsDiskContended() bool {
+	file, err := l.view().active().Log.Acquire()
+	if err != nil {
+		return false
+	}
+	defer file.Unpin()
+	shared, ok := env.UnwrapFile(file.File).(env.SharedDisk)
+	return ok && shared.IsDiskContended()
+}
 
 // FilesExhausted reports whether the readers of all logs together keep more files open than the
 // node's limit allows.

@@ -23,14 +23,15 @@ const (
 
 // checkReadable tests the bytes [from, to) of a file by reading the last one. If sending from this
 // file has failed before, it reads all of them.
-func checkReadable(file *filecache.Handle, from, to int64) error {
+func checkReadable(file *filecache.Handle, class env.ReadClass, from, to int64) error {
 	if !file.HasFailedRead() {
 		from = to - 1
 	}
 	buf := env.NewBuffer(int(min(to-from, checkChunk)))
 	defer buf.Release()
+	reader := env.WithReadClass(file.File, class)
 	for ; from < to; from += checkChunk {
-		if _, err := file.ReadAt(buf.B[:min(to-from, checkChunk)], from); err != nil {
+		if _, err := reader.ReadAt(buf.B[:min(to-from, checkChunk)], from); err != nil {
 			return fmt.Errorf("read %s at %d: %w", file.Name(), from, err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -84,7 +85,7 @@ func (l *shareLog) withRecords(offset int64, maxBytes int, readCommitted bool, u
 		return nil
 	}
 	const atLeastOneBatch = true
-	s, err := log.Read(offset, maxBytes, atLeastOneBatch, end)
+	s, err := log.ReadForConsumer(env.ConsumerRead, offset, maxBytes, atLeastOneBatch, end)
 	switch {
 	case errors.Is(err, kerr.OffsetOutOfRange): // retention has just advanced the log start offset
 		return nil

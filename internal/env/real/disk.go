@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // A goroutine in a system call holds a thread, and Go ends a process that cannot get another one. A call on a
@@ -17,6 +18,11 @@ const minSlots = 64
 type disk struct {
 	reads, writes, syncs, removals slots
 	lookups                        slots // opening an existing file, stat, statfs and listing
+
+	// reads is for the node's own reads. read_slots.go says which reads take the following instead.
+	cachedReads, consumerReads, yieldingReads slots
+	// contendedAt is when an own read last had to share the disk with many consumers, or 0.
+	contendedAt atomic.Int64
 }
 
 // unlimited is the disk of all other paths.
@@ -31,6 +37,19 @@ func (s slots) take() slots {
 		s <- struct{}{}
 	}
 	return s
+}
+
+// takeUnless waits for a slot, and returns false if canceled is closed first.
+func (s slots) takeUnless(canceled <-chan struct{}) bool {
+	if s == nil {
+		return true
+	}
+	select {
+	case s <- struct{}{}:
+		return true
+	case <-canceled:
+		return false
+	}
 }
 
 // tryTake takes a slot if one is free.
@@ -65,6 +84,7 @@ func (e *Env) LimitCalls(dir string) {
 	}
 	e.disks.byDir[filepath.Clean(dir)] = &disk{
 		reads: make(slots, n), writes: make(slots, n), syncs: make(slots, n), removals: make(slots, n), lookups: make(slots, n),
+		cachedReads: make(slots, n), consumerReads: make(slots, n), yieldingReads: make(slots, yieldingSlots),
 	}
 }
 

@@ -39,7 +39,7 @@ func TestACallWaitsOnlyForSlotsOfItsKindAndDirectory(t *testing.T) {
 		e, dir := New(Options{InBubble: true}), t.TempDir()
 		stalled, nested := limitedFile(t, e, dir), limitedFile(t, e, filepath.Join(dir, "metadata"))
 		calls := map[slots]func(f *osFile){
-			stalled.disk.reads:    func(f *osFile) { _, _ = f.ReadAt([]byte{0}, 0) },
+			stalled.disk.reads:    func(f *osFile) { _, _ = f.ReadAt([]byte{0}, 1<<19) }, // not cached
 			stalled.disk.writes:   func(f *osFile) { _, _ = f.WriteAt([]byte{0}, 0) },
 			stalled.disk.syncs:    func(f *osFile) { _ = f.Sync() },
 			stalled.disk.lookups:  func(f *osFile) { _, _ = e.FS().Stat(f.Name()) },
@@ -84,8 +84,8 @@ func TestAResponseThatWaitsForADiskIsDroppedWithItsClient(t *testing.T) {
 	for _, size := range []int64{100, 1 << 20} { // copied, and with sendfile
 		e := New(Options{})
 		f := limitedFile(t, e, t.TempDir())
-		takeAll(f.disk.reads)
-		server := fileSender{newEcho(), env.Part{File: f, Length: size}, make(chan struct{}, 2), make(chan struct{}, 2)}
+		takeAll(f.disk.consumerReads)
+		server := fileSender{newEcho(), env.Part{File: f.WithClass(env.ConsumerRead), Length: size}, make(chan struct{}, 2), make(chan struct{}, 2)}
 		l, client := listen(t, e, env.ListenOptions{}, server), collect{newEcho()}
 		gone, patient := e.Net().Dial(l.Addr(), env.DialOptions{}, client), e.Net().Dial(l.Addr(), env.DialOptions{}, client)
 		for _, c := range []env.Conn{gone, patient} {
@@ -98,7 +98,7 @@ func TestAResponseThatWaitsForADiskIsDroppedWithItsClient(t *testing.T) {
 		if len(client.got)+len(server.done) > 0 {
 			t.Fatal("a response was sent without a slot")
 		}
-		f.disk.reads.release()
+		f.disk.consumerReads.release()
 		if got := <-client.got; int64(len(got)) != size {
 			t.Errorf("the response has %d bytes, want %d", len(got), size)
 		}

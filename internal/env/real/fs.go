@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
@@ -23,7 +24,11 @@ func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{File: f, fd: int(f.Fd()), disk: d}, nil
+	open := &sharedFile{File: f, fd: int(f.Fd()), disk: d}
+	for class := range open.byClass {
+		open.byClass[class] = osFile{open, env.ReadClass(class)}
+	}
+	return &open.byClass[env.OwnRead], nil
 }
 
 func (o osFS) Mkdir(name string, perm fs.FileMode) error {
@@ -104,9 +109,18 @@ func (o osFS) Usage(dir string) (total, usable int64, err error) {
 // osFile is an open file. sendfile uses the descriptor fd directly, so whoever sends a part of the
 // file must keep the file open until the frame's Done callback has run.
 type osFile struct {
+	*sharedFile
+	class env.ReadClass
+}
+
+// sharedFile is what the read classes of one open file have in common.
+type sharedFile struct {
 	*os.File
-	fd   int
-	disk *disk
+	fd      int
+	disk    *disk
+	byClass [env.ConsumerReadIfCached + 1]osFile
+	// The position and the time of the latest write. The time is 0 before the first.
+	writtenFrom, writtenAt atomic.Int64
 }
 
 func (f *osFile) Size() (int64, error) {
@@ -119,12 +133,17 @@ func (f *osFile) Size() (int64, error) {
 }
 
 func (f *osFile) ReadAt(b []byte, at int64) (int, error) {
-	defer f.disk.reads.take().release()
+	permit, err := f.beginRead(at, int64(len(b)), blocking, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer permit.release()
 	return f.File.ReadAt(b, at)
 }
 
 func (f *osFile) WriteAt(b []byte, at int64) (int, error) {
 	defer f.disk.writes.take().release()
+	f.noteWrite(at)
 	return f.File.WriteAt(b, at)
 }
 

@@ -164,11 +164,11 @@ func (s *socketSink) try(fd uintptr) bool {
 		default:
 			p := &s.w.pieces[s.w.firstUnwritten]
 			n, err = s.sendFile(int(fd), p)
-			shortWrite = err == nil && int64(n) < p.length
+			shortWrite = err == nil && int64(n) < min(p.length, maxSendfileBytes)
 		}
 		switch {
 		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.EAGAIN), errors.Is(err, errDiskBusy):
+		case errors.Is(err, unix.EAGAIN), errors.Is(err, env.ErrDiskBusy):
 			if !s.wait {
 				s.full = true
 				return true
@@ -192,16 +192,21 @@ func (s *socketSink) try(fd uintptr) bool {
 	return true
 }
 
+// maxSendfileBytes bounds how long one call holds its slot.
+const maxSendfileBytes = 4 << 20
+
 // sendFile sends part of a file region with sendfile. It passes an explicit offset, because all
 // readers of the segment share the file position.
 func (s *socketSink) sendFile(fd int, p *piece) (int, error) {
 	f := p.file.(*osFile)
-	if err := s.w.takeSlot(f.disk.reads, s.wait); err != nil {
+	length := min(p.length, maxSendfileBytes)
+	permit, err := f.beginRead(p.offset, length, s.wait, s.w.closed)
+	if err != nil {
 		return 0, err
 	}
-	defer f.disk.reads.release()
+	defer permit.release()
 	offset := p.offset
-	n, err := unix.Sendfile(fd, f.fd, &offset, int(min(p.length, 1<<30)))
+	n, err := unix.Sendfile(fd, f.fd, &offset, int(length))
 	if err != nil {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			return 0, err

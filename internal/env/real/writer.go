@@ -3,7 +3,6 @@ package real
 import (
 	"crypto/tls"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
 
@@ -148,40 +147,22 @@ func (w *writer) load(p *piece, wait bool) error {
 	return nil
 }
 
-// read fills b from the start of a file piece.
+// read fills b from the start of a file piece. It stops waiting for the disk when the connection closes, which
+// drops the response. env.ErrDiskBusy leaves the rest of a write that must not wait to a writer goroutine.
 func (w *writer) read(p *piece, b []byte, wait bool) error {
 	var from io.ReaderAt = p.file
 	if f, ok := p.file.(*osFile); ok {
-		if err := w.takeSlot(f.disk.reads, wait); err != nil {
+		permit, err := f.beginRead(p.offset, int64(len(b)), wait, w.closed)
+		if err != nil {
 			return err
 		}
-		defer f.disk.reads.release()
+		defer permit.release()
 		from = f.File
 	}
 	if _, err := from.ReadAt(b, p.offset); err != nil {
 		return p.readFailed(err)
 	}
 	return nil
-}
-
-// errDiskBusy leaves the rest of a write that must not wait to a writer goroutine, as a full socket does.
-var errDiskBusy = errors.New("the disk has no free slot")
-
-// takeSlot takes a slot of a disk. It stops waiting when the connection closes, which drops the response.
-func (w *writer) takeSlot(s slots, wait bool) error {
-	taken := s.tryTake()
-	if taken {
-		return nil
-	}
-	if !wait {
-		return errDiskBusy
-	}
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-w.closed:
-		return net.ErrClosed
-	}
 }
 
 func (p *piece) readFailed(err error) error {

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
@@ -31,28 +33,31 @@ type Index struct {
 	maxBytes  int // the limit on the file's size; 0 if the index is only read
 
 	mu           sync.Mutex
-	counted      bool   // count is valid; otherwise it must be read from the file
-	count        int    // the number of entries, including the buffered ones
-	buffered     []byte // the last entries, not yet written to the file
-	preallocated bool   // the file has been extended to maxBytes
+	counted      atomic.Bool // count is valid; otherwise it must be read from the file
+	count        int         // the number of entries, including the buffered ones
+	buffered     []byte      // the last entries, not yet written to the file
+	preallocated bool        // the file has been extended to maxBytes
 	unsynced     bool
 	// discarded is set once the file has been removed because it did not match the segment. The
 	// index then stays empty until the next start rebuilds it.
 	discarded bool
 	// damaged is set if the valid entries are followed by something other than zeros.
 	damaged bool
+	// removals counts the changes that take entries out of the file.
+	removals uint32
 }
 
 // ensureCount counts the file's entries on first use. mu is held.
 func (x *Index) ensureCount(valid func(i int, entry []byte) bool) error {
-	if x.counted {
+	if x.counted.Load() {
 		return nil
 	}
 	n, err := x.countEntries(valid)
 	if err != nil {
 		return err
 	}
-	x.count, x.counted = n, true
+	x.count = n
+	x.counted.Store(true)
 	return nil
 }
 
@@ -140,37 +145,64 @@ var searchBuffers = sync.Pool{New: func() any { b := make([]byte, searchBlock*Ti
 // search finds the last entry for which notAbove is true; notAbove must be true for a prefix of the
 // entries. It returns that entry's index, or -1, and copies the entry to buf. It is a binary search
 // over blocks of entries, starting with the block around index guess. mu is held.
-func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) (int, error) {
+func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) (i int, err error) {
 	n := x.written()
-	if len(x.buffered) > 0 && notAbove(x.buffered[:x.EntrySize]) {
+	if !x.needsFile(notAbove) {
 		return n + x.searchEntries(x.buffered, buf, notAbove), nil
 	}
-	if n == 0 {
-		return -1, nil
+	err = x.File.Use(func(f *filecache.Handle) (err error) {
+		i, err = x.searchFile(f, n, buf, guess, notAbove)
+		return err
+	})
+	return i, err
+}
+
+// needsFile reports whether a search cannot end among the buffered entries. mu is held.
+func (x *Index) needsFile(notAbove func(entry []byte) bool) bool {
+	return x.written() > 0 && (len(x.buffered) == 0 || !notAbove(x.buffered[:x.EntrySize]))
+}
+
+// searchUnlocked is search for a reader that may queue for the disk. It releases mu meanwhile, which
+// appends and other readers need.
+func (x *Index) searchUnlocked(class env.ReadClass, buf []byte, guess int, notAbove func(entry []byte) bool) (int, error) {
+	for x.needsFile(notAbove) {
+		f, err := x.File.Acquire()
+		if err != nil {
+			return -1, err
+		}
+		n, removals := x.written(), x.removals
+		x.mu.Unlock()
+		i, err := x.searchFile(env.WithReadClass(f.File, class), n, buf, guess, notAbove)
+		f.Unpin()
+		x.mu.Lock()
+		if x.removals == removals {
+			return i, err
+		}
 	}
+	return x.search(buf, guess, notAbove)
+}
+
+// searchFile is search over the first n entries of the file. It needs no lock.
+func (x *Index) searchFile(f env.File, n int, buf []byte, guess int, notAbove func(entry []byte) bool) (int, error) {
 	pooled := searchBuffers.Get().(*[]byte)
 	defer searchBuffers.Put(pooled)
-	low := -1
-	err := x.File.Use(func(f *filecache.Handle) error {
-		high := n // invariant: notAbove is true for entry low, and false for entry high
-		for high-low > 1 {
-			from := max(low+1, min(guess-searchBlock/2, high-searchBlock))
-			block := (*pooled)[:min(searchBlock, high-from)*x.EntrySize]
-			if _, err := f.ReadAt(block, int64(from)*int64(x.EntrySize)); err != nil {
-				return fmt.Errorf("read index %s from entry %d on: %w", f.Name(), from, err)
-			}
-			last := x.searchEntries(block, buf, notAbove)
-			if last >= 0 {
-				low = from + last
-			}
-			if (last+1)*x.EntrySize < len(block) {
-				high = from + last + 1
-			}
-			guess = int(uint(low+high) / 2)
+	low, high := -1, n // invariant: notAbove is true for entry low, and false for entry high
+	for high-low > 1 {
+		from := max(low+1, min(guess-searchBlock/2, high-searchBlock))
+		block := (*pooled)[:min(searchBlock, high-from)*x.EntrySize]
+		if _, err := f.ReadAt(block, int64(from)*int64(x.EntrySize)); err != nil {
+			return -1, fmt.Errorf("read index %s from entry %d on: %w", f.Name(), from, err)
 		}
-		return nil
-	})
-	return low, err
+		last := x.searchEntries(block, buf, notAbove)
+		if last >= 0 {
+			low = from + last
+		}
+		if (last+1)*x.EntrySize < len(block) {
+			high = from + last + 1
+		}
+		guess = int(uint(low+high) / 2)
+	}
+	return low, nil
 }
 
 // searchEntries is search over entries in memory.
@@ -204,7 +236,7 @@ func (x *Index) Limit(maxBytes int) {
 func (x *Index) Trim() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.counted || x.discarded || x.maxBytes == 0 {
+	if !x.counted.Load() || x.discarded || x.maxBytes == 0 {
 		return nil
 	}
 	if err := x.writeBuffered(); err != nil {
@@ -237,6 +269,7 @@ func (x *Index) truncateEntries(n int) error {
 		x.buffered, x.count = x.buffered[:(n-w)*x.EntrySize], n
 		return nil
 	}
+	x.removals++
 	x.buffered, x.count = nil, n
 	if err := x.resize(int64(n) * int64(x.EntrySize)); err != nil {
 		return err
@@ -252,7 +285,9 @@ func (x *Index) truncateEntries(n int) error {
 func (x *Index) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.counted, x.count, x.buffered = true, 0, nil
+	x.counted.Store(true)
+	x.removals++
+	x.count, x.buffered = 0, nil
 	x.preallocated, x.discarded, x.damaged = false, false, false
 	x.unsynced = true // sync even a file that is already empty, because its truncation may not be durable
 	return x.resize(0)
@@ -263,7 +298,9 @@ func (x *Index) Reset() error {
 func (x *Index) Discard() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.counted, x.count, x.buffered = true, 0, nil
+	x.counted.Store(true)
+	x.removals++
+	x.count, x.buffered = 0, nil
 	x.preallocated, x.unsynced, x.damaged = false, false, false
 	x.discarded = true
 	err := x.File.Evict()

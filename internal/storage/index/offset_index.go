@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
@@ -27,7 +28,7 @@ func (x *Offsets) Parse(e []byte) OffsetEntry {
 // and positions ascend, and the positions are within the segment. An entry of all zeros is
 // preallocated space. mu is held.
 func (x *Offsets) ensureCount() error {
-	if x.counted {
+	if x.counted.Load() {
 		return nil
 	}
 	last := OffsetEntry{-1, -1}
@@ -76,7 +77,12 @@ func (x *Offsets) Bytes() (int64, error) {
 
 // Lookup returns the last entry at or below offset, if there is one.
 func (x *Offsets) Lookup(offset int64) (OffsetEntry, bool, error) {
-	return x.find(0.5 /* start in the middle */, func(e OffsetEntry) bool { return e.Offset <= offset })
+	return x.LookupAs(env.OwnRead, offset)
+}
+
+// LookupAs is Lookup with reads of a class.
+func (x *Offsets) LookupAs(class env.ReadClass, offset int64) (OffsetEntry, bool, error) {
+	return x.find(class, 0.5 /* start in the middle */, func(e OffsetEntry) bool { return e.Offset <= offset })
 }
 
 // Last returns the last entry; ok is false if there is none. complete is false if damage has made
@@ -98,20 +104,23 @@ func (x *Offsets) HasInvalidEntries() bool {
 
 // Before returns the last entry at or below a file position, if there is one. size is the size of
 // the segment, and is used to guess where in the index that entry is.
-func (x *Offsets) Before(position, size int64) (OffsetEntry, bool, error) {
-	return x.find(float64(position)/float64(size), func(e OffsetEntry) bool { return e.Position <= position })
+func (x *Offsets) Before(class env.ReadClass, position, size int64) (OffsetEntry, bool, error) {
+	return x.find(class, float64(position)/float64(size), func(e OffsetEntry) bool { return e.Position <= position })
 }
 
 // find returns the last entry for which notAbove is true. fraction, from 0 to 1, says how far into
 // the index the search starts.
-func (x *Offsets) find(fraction float64, notAbove func(OffsetEntry) bool) (OffsetEntry, bool, error) {
+func (x *Offsets) find(class env.ReadClass, fraction float64, notAbove func(OffsetEntry) bool) (OffsetEntry, bool, error) {
+	if class == env.ConsumerReadIfCached && !x.counted.Load() {
+		return OffsetEntry{}, false, env.ErrDiskBusy // counting reads the whole file, and holds mu
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err := x.ensureCount(); err != nil {
 		return OffsetEntry{}, false, err
 	}
 	var e [OffsetEntrySize]byte
-	i, err := x.search(e[:], int(fraction*float64(x.written())), func(e []byte) bool { return notAbove(x.Parse(e)) })
+	i, err := x.searchUnlocked(class, e[:], int(fraction*float64(x.written())), func(e []byte) bool { return notAbove(x.Parse(e)) })
 	if err != nil || i < 0 {
 		return OffsetEntry{}, false, err
 	}

@@ -25,7 +25,7 @@ func (x *Times) Parse(e []byte) TimeEntry {
 // ensureCount counts the file's valid entries on first use. Entries are valid while their
 // timestamps ascend. An entry of all zeros is preallocated space. mu is held.
 func (x *Times) ensureCount() error {
-	if x.counted {
+	if x.counted.Load() {
 		return nil
 	}
 	base := x.File.Base()

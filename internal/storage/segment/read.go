@@ -17,12 +17,13 @@ type ReadRequest struct {
 	UpTo     int64
 	// ExactNext makes the read continue right after its last batch, instead of after any gap that follows.
 	ExactNext bool
+	Class     env.ReadClass
 }
 
 // OffsetAfter returns the offset after the last batch between two file positions, which are the bounds of a
 // read. It considers only the first size bytes of the segment.
-func (s *Segment) OffsetAfter(position, end, size int64) (next int64, err error) {
-	from, err := s.VerifiedPosition(s.Offsets.Before(end-1, size))
+func (s Reader) OffsetAfter(position, end, size int64) (next int64, err error) {
+	from, err := s.VerifiedPosition(s.Offsets.Before(s.class, end-1, size))
 	if err != nil {
 		return 0, err
 	}
@@ -37,7 +38,7 @@ func (s *Segment) OffsetAfter(position, end, size int64) (next int64, err error)
 // position after the last batch to read, and the offset at which the next read continues. It
 // considers only the first size bytes of the segment, and segmentEnd is the offset at which those
 // bytes end.
-func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, next int64, err error) {
+func (s Reader) Extent(position, size, segmentEnd int64, r ReadRequest) (end, next int64, err error) {
 	maxPosition := position + int64(r.MaxBytes)
 	stopsAtOffset := r.UpTo < segmentEnd
 	if !stopsAtOffset && maxPosition >= size {
@@ -70,17 +71,17 @@ func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, 
 // boundaryNearEnd uses the offset index to find a batch boundary shortly before the end of a read,
 // so that Extent has to scan only the last few batches. The read ends at maxPosition or, if
 // stopsAtOffset is set, at offset upTo, whichever comes first.
-func (s *Segment) boundaryNearEnd(position, maxPosition, size int64, stopsAtOffset bool, upTo int64) (int64, error) {
+func (s Reader) boundaryNearEnd(position, maxPosition, size int64, stopsAtOffset bool, upTo int64) (int64, error) {
 	from := size
 	if maxPosition < size {
-		p, err := s.VerifiedPosition(s.Offsets.Before(maxPosition, size))
+		p, err := s.VerifiedPosition(s.Offsets.Before(s.class, maxPosition, size))
 		if err != nil {
 			return 0, err
 		}
 		from = p
 	}
 	if stopsAtOffset {
-		p, err := s.VerifiedPosition(s.Offsets.Lookup(upTo - 1))
+		p, err := s.VerifiedPosition(s.Offsets.LookupAs(s.class, upTo-1))
 		if err != nil {
 			return 0, err
 		}

@@ -179,43 +179,6 @@ func (s *Segment) loadIndexedTimestamp() (position int64, err error) {
 	return lastEntry.Position, nil
 }
 
-// VerifiedPosition takes the three results of an offset index lookup, and returns the position from
-// which to scan. That is the entry's position, or 0 if there is no entry. It is also 0 if the entry
-// does not point to its batch, and the entry is then stored in Suspect.
-func (s *Segment) VerifiedPosition(e index.OffsetEntry, ok bool, err error) (int64, error) {
-	if err != nil || !ok {
-		return 0, err
-	}
-	valid, err := s.ConfirmEntry(e)
-	if err != nil {
-		return 0, err
-	}
-	if !valid {
-		wrong := e // taking the address of e would allocate on every call
-		s.Suspect.Store(&wrong)
-		return 0, nil
-	}
-	return e.Position, nil
-}
-
-// ConfirmEntry reports whether an index entry points to its batch. An entry at or past Size counts
-// as valid, because an append adds its index entries before it increases Size.
-func (s *Segment) ConfirmEntry(e index.OffsetEntry) (valid bool, err error) {
-	size := s.Size.Load()
-	if e.Position >= size {
-		return true, nil
-	}
-	err = s.Scan(e.Position, size, func(h record.Batch, _ int64) bool {
-		valid = h.BaseOffset() >= s.Base && h.BaseOffset() <= e.Offset
-		return false
-	})
-	var damage *layout.DamageError
-	if errors.As(err, &damage) {
-		return false, nil
-	}
-	return valid, err
-}
-
 // DiscardIndexes removes the offset and time indexes after they have proved wrong. Lookups then
 // scan the records. The log's lock is held.
 func (s *Segment) DiscardIndexes() error {
@@ -362,17 +325,6 @@ func (s *Segment) SyncBatches() error {
 // headerBuffers pools the buffers that ScanFile reads headers into.
 var headerBuffers = sync.Pool{New: func() any { b := make([]byte, record.BatchHeaderSize); return &b }}
 
-// Scan calls fn with the header of each batch from position, a batch boundary, up to end, until fn
-// returns false. An invalid header is a *DamageError.
-func (s *Segment) Scan(position, end int64, fn func(header record.Batch, position int64) bool) error {
-	f, err := s.Log.Acquire()
-	if err != nil {
-		return err
-	}
-	defer f.Unpin()
-	return ScanFile(f, position, end, fn)
-}
-
 // ScanFile is Scan on an open file.
 func ScanFile(f env.File, position, end int64, fn func(header record.Batch, position int64) bool) error {
 	buf := headerBuffers.Get().(*[]byte)
@@ -421,21 +373,4 @@ func ReadAt(f env.File, b []byte, position int64) error {
 	default:
 		return fmt.Errorf("read segment %s at %d: %w", f.Name(), position, err)
 	}
-}
-
-// Locate finds the first batch that ends at or above offset, within the first size bytes. It
-// returns the batch's file position and base offset.
-func (s *Segment) Locate(offset, size int64) (position int64, base int64, found bool, err error) {
-	from, err := s.VerifiedPosition(s.Offsets.Lookup(offset))
-	if err != nil {
-		return 0, 0, false, err
-	}
-	err = s.Scan(from, size, func(h record.Batch, p int64) bool {
-		if h.LastOffset() < offset {
-			return true
-		}
-		position, base, found = p, h.BaseOffset(), true
-		return false
-	})
-	return position, base, found, err
 }

@@ -11,8 +11,11 @@ import (
 // gone. Clients that time out and reconnect would use up the node's connections and memory. So only a bounded number
 // of requests wait for one log directory, and the others get a response that makes the client ask again.
 const (
-	// MaxReads is the number of running reads at which a directory takes no more from clients.
+	// MaxReads is the number of running reads at which a directory takes no more from clients, except
+	// reads of the page cache.
 	MaxReads = 256
+	// MaxCachedReads is the same for those. They pile up only if opening a file or writing an index hangs too.
+	MaxCachedReads = 2 * MaxReads
 	// MaxAppends is the same for appends. It applies only while one has been stuck for Hung.
 	MaxAppends = 1024
 	// Hung is how long an append must be stuck before its log directory counts as hung.
@@ -54,6 +57,9 @@ func (m *Meter) AdmitsRead() bool {
 	}
 	return false
 }
+
+// AdmitsCachedRead reports whether a client's read of the page cache may begin.
+func (m *Meter) AdmitsCachedRead() bool { return m == nil || m.backlog.reads.Load() < MaxCachedReads }
 
 // OnReadBacklog sets the function that learns when a directory refuses reads, and when that has ended. It runs on a
 // timer's goroutine, may get the same values again, and must not block.
