@@ -1,4 +1,4 @@
-package main
+package beside
 
 import (
 	"os"
@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// evict drops a file from the page cache.
-func evict(path string) error {
+// Evict drops a file from the page cache.
+func Evict(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err

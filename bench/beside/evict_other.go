@@ -1,7 +1,7 @@
 //go:build !linux
 
-package main
+package beside
 
 import "errors"
 
-func evict(string) error { return errors.New("dropping a file from the page cache needs Linux") }
+func Evict(string) error { return errors.New("dropping a file from the page cache needs Linux") }

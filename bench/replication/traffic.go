@@ -118,7 +118,7 @@ func (c *cluster) drainCold(ctx context.Context, topic string, records int) (rea
 	for _, b := range c.Brokers {
 		segments, _ := filepath.Glob(filepath.Join(b.Data, topic+"-*", "*.log")) // the pattern is valid
 		for _, path := range segments {
-			if err := evict(path); err != nil {
+			if err := beside.Evict(path); err != nil {
 				return 0, err
 			}
 		}
