@@ -20,10 +20,10 @@ import (
 
 var (
 	sizeNames = flag.String("sizes", "new,tenth,full", "the amounts of history; Kafka gets the last one")
-	stepNames = flag.String("steps", "week,cluster", "week is a single node's start, and cluster is all else")
+	stepNames = flag.String("steps", "week,cluster", "week is a single node's start, cluster is all else, and idle is the first part of cluster")
 	idleTime  = flag.Duration("idle", time.Minute, "how long the idle clusters are measured")
 	logs      = flag.String("logs", "", "a directory for the nodes' logs")
-	profiles  = flag.String("profiles", "", "a directory for CPU profiles of Ottla's first node")
+	profiles  = flag.String("profiles", "", "a directory for CPU and heap profiles of Ottla's first node")
 )
 
 // size is the amount of history, in thousandths of the full amount.
@@ -82,11 +82,12 @@ func (r *run) measure(ctx context.Context) error {
 	plans := map[string][]func(context.Context) error{
 		"week":    {r.generateNode, r.startNode, r.startNode, r.startNode},
 		"cluster": {r.generateCluster, r.startCluster, r.idle, r.pages, r.topics, r.retention, r.join, r.failover},
+		"idle":    {r.generateCluster, r.startCluster, r.idle},
 	}
 	defer r.stop()
 	for name := range strings.SplitSeq(*stepNames, ",") {
 		if plans[name] == nil {
-			return fmt.Errorf("there is no step %q; use week or cluster", name)
+			return fmt.Errorf("there is no step %q; use week, cluster or idle", name)
 		}
 		for _, step := range plans[name] {
 			if err := step(ctx); err != nil {

@@ -187,9 +187,18 @@ func (r *run) idle(context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.out.Add("resident memory of a node", "MB", 1, mb)
+		r.out.Add("resident memory of a node", "MB", 0.5, mb)
 	}
-	return nil
+	return r.saveHeapProfile()
+}
+
+// saveHeapProfile writes the first node's live heap, if -profiles asks for it.
+func (r *run) saveHeapProfile() error {
+	if *profiles == "" || isKafka(r.kind) {
+		return nil
+	}
+	data, err := beside.Get(r.cluster.Brokers[0].HTTP, "/debug/pprof/heap?gc=1")
+	return errors.Join(err, os.WriteFile(filepath.Join(*profiles, r.kind.Name+"-heap.pprof"), data, 0o644))
 }
 
 func (r *run) pages(context.Context) error {
