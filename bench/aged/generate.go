@@ -201,11 +201,10 @@ func (r *run) writeRemoteSegments() error {
 		atMs := nowMs - (hours-hour)*time.Hour.Milliseconds()
 		for p := range int32(tieredPartitions) {
 			s := catalog.Segment{
-				PartitionID: catalog.PartitionID{Topic: tieredTopic, TopicID: topicID, Partition: p},
+				PartitionID: &catalog.PartitionID{Topic: tieredTopic, TopicID: topicID, Partition: p},
 				ID:          uuid.UUID{1, byte(p), byte(hour), byte(hour >> 8)},
 				Base:        hour, Next: hour + 1, Size: 1 << 30, MaxTimestamp: atMs, StartedMs: atMs, TxnIndexEmpty: true,
-				Epochs: []checkpoint.EpochStart{{Start: hour}},
-			}
+			}.WithEpochs(checkpoint.EpochStart{Start: hour})
 			started, startErr := s.StartRecord()
 			finished, err := s.WithNotes(catalog.Notes{}).UpdateRecord(catalog.CopyFinished, 1, atMs)
 			if err := errors.Join(startErr, err); err != nil {

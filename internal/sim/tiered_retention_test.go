@@ -232,10 +232,10 @@ func BenchmarkTieredExpiry(b *testing.B) {
 func (r *tierRun) announceSegments(n int) {
 	builder := record.NewBuilder(0, record.Zstd)
 	for i := range n {
-		s := &catalog.Segment{
-			PartitionID: catalog.PartitionID{Topic: workloadTopic, TopicID: r.topicID}, ID: uuid.UUID{1, byte(i), byte(i >> 8), byte(i >> 16)},
-			Next: 1, Epochs: []checkpoint.EpochStart{{}},
-		}
+		s := catalog.Segment{
+			PartitionID: &catalog.PartitionID{Topic: workloadTopic, TopicID: r.topicID}, ID: uuid.UUID{1, byte(i), byte(i >> 8), byte(i >> 16)},
+			Next: 1,
+		}.WithEpochs(checkpoint.EpochStart{})
 		started, _ := s.StartRecord()
 		finished, _ := s.UpdateRecord(catalog.CopyFinished, 0, 0)
 		builder.Append(r.client.Now().UnixMilli(), nil, started)

@@ -174,7 +174,7 @@ func (r *tierRun) describe() string {
 		}
 	}
 	for _, s := range r.remote().Segments {
-		fmt.Fprintf(&b, "[%d,%d) state %d %v; ", s.Base, s.Next, s.State, s.Epochs)
+		fmt.Fprintf(&b, "[%d,%d) state %d %v; ", s.Base, s.Next, s.State, s.Epochs())
 	}
 	return b.String()
 }

@@ -105,24 +105,24 @@ func (p *partition) nextToCopy(log *storage.Log) (*storage.Sealed, error) {
 // uploadOf continues the last upload if that is of the same segment, and else starts a new one.
 func (p *partition) uploadOf(s *storage.Sealed, leaderEpoch int32, lineage catalog.Lineage) *upload {
 	if u := p.upload; u != nil && u.leaderEpoch == leaderEpoch && u.Base == s.Base && u.Next == s.Next {
-		if known := p.catalog().Segment(u.ID); known != nil && known.State == catalog.CopyStarted {
+		if known := p.catalog().Current(u.Segment); known != nil && known.State == catalog.CopyStarted {
 			return u
 		}
 	}
-	p.upload = &upload{leaderEpoch: leaderEpoch, Segment: &catalog.Segment{
-		PartitionID: p.id, ID: uuid.Draw(p.m.env.Rand().Read), Base: s.Base, Next: s.Next, Size: s.Size,
-		MaxTimestamp: s.MaxTimestamp, Epochs: lineage.Between(s.Base, s.Next), TxnIndexEmpty: !s.HasAborted,
+	p.upload = &upload{leaderEpoch: leaderEpoch, Segment: catalog.Segment{
+		PartitionID: new(p.id), ID: uuid.Draw(p.m.env.Rand().Read), Base: s.Base, Next: s.Next, Size: s.Size,
+		MaxTimestamp: s.MaxTimestamp, TxnIndexEmpty: !s.HasAborted,
 		Broker: p.m.node.NodeID, StartedMs: p.m.nowMs(),
-	}}
+	}.WithEpochs(lineage.Between(s.Base, s.Next)...)}
 	return p.upload
 }
 
 // announce commits COPY_SEGMENT_STARTED, so that no object exists that the metadata does not name.
 func (p *partition) announce(log *storage.Log, u *upload, done func(error)) {
 	switch {
-	case len(u.Epochs) == 0:
+	case len(u.Epochs()) == 0:
 		done(fmt.Errorf("the segment at offset %d has no leader epoch; uploads resume when the records below offset %d are deleted", u.Base, u.Next))
-	case p.catalog().Segment(u.ID) == nil:
+	case p.catalog().Current(u.Segment) == nil:
 		p.checkOldFormat(log, u, func(err error) {
 			if err != nil {
 				done(err)

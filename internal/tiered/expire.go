@@ -141,7 +141,8 @@ func (p *partition) findGarbage(log *storage.Log, leaderEpoch int32, size int64)
 		candidates = p.catalog().Segments
 	}
 	for _, s := range slices.Backward(candidates) {
-		g, lastEpoch := garbage{Segment: s}, s.Epochs[len(s.Epochs)-1].Epoch
+		epochs := s.Epochs()
+		g, lastEpoch := garbage{Segment: s}, epochs[len(epochs)-1].Epoch
 		switch {
 		case s.State == catalog.DeleteStarted:
 		case lastEpoch > leaderEpoch, p.upload != nil && p.upload.ID == s.ID:
@@ -170,7 +171,7 @@ func (p *partition) isDue(log *storage.Log, g garbage) bool {
 }
 
 func (p *partition) deleteGarbage(log *storage.Log, g garbage, done func(error)) {
-	if current := p.catalog().Segment(g.ID); current == nil || current.State != g.State || !p.isDue(log, g) {
+	if current := p.catalog().Current(g.Segment); current == nil || current.State != g.State || !p.isDue(log, g) {
 		done(errOutdated)
 		return
 	}
@@ -205,7 +206,7 @@ func (m *Manager) finishDeletion(s *catalog.Segment, done func(error)) {
 		}
 		m.update(s, catalog.DeleteFinished, func(err error) {
 			if err == nil {
-				m.env.Logger().Info("Deleted a remote segment", "partition", s.PartitionID, "baseOffset", s.Base, "bytes", s.Size, "id", s.ID)
+				m.env.Logger().Info("Deleted a remote segment", "partition", *s.PartitionID, "baseOffset", s.Base, "bytes", s.Size, "id", s.ID)
 			}
 			done(err)
 		})

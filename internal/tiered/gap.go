@@ -37,7 +37,7 @@ func firstGap(spans catalog.Spans, e storage.Extent) gap {
 // stay readable on this broker, but do not let it delete local segments.
 func lostSegments(earlier catalog.Spans, known *catalog.Partition) (lost []*catalog.Segment) {
 	for _, span := range earlier {
-		if s := known.Segment(span.ID); (s == nil || s.State == catalog.CopyStarted) && span.Next > known.DeletedTo {
+		if s := known.Current(span.Segment); (s == nil || s.State == catalog.CopyStarted) && span.Next > known.DeletedTo {
 			lost = append(lost, span.Segment)
 		}
 	}

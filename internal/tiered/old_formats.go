@@ -13,7 +13,7 @@ import (
 
 // checkOldFormat is a step that fails if a segment starts with such messages, unless all replicas run Ottla.
 func (p *partition) checkOldFormat(log *storage.Log, u *upload, done func(error)) {
-	if len(u.Epochs) == 0 || u.Epochs[0].Epoch > 0 {
+	if len(u.Epochs()) == 0 || u.Epochs()[0].Epoch > 0 {
 		done(nil)
 		return
 	}

@@ -149,5 +149,5 @@ func (p *partition) advanceStart(offset int64, reason string) error {
 // update commits a segment's new state.
 func (m *Manager) update(s *catalog.Segment, state catalog.State, done func(error)) {
 	record := func() ([]byte, error) { return s.UpdateRecord(state, m.node.NodeID, m.nowMs()) }
-	m.metadata.ShardOf(s.PartitionID).Append(record, done)
+	m.metadata.ShardOf(*s.PartitionID).Append(record, done)
 }

@@ -35,7 +35,7 @@ func (m *Manager) RemoteOnly(id catalog.PartitionID, log *storage.Log) (spans ca
 // the first. It bypasses the cache, which may outlive the objects. done runs on any goroutine.
 func (m *Manager) Probe(spans catalog.Spans, done func(error)) {
 	first := spans[0].Segment
-	m.store.List(m.layout.Prefix(first.PartitionID), func(stored []string, err error) {
+	m.store.List(m.layout.Prefix(*first.PartitionID), func(stored []string, err error) {
 		if err == nil {
 			err = m.checkListed(spans, stored)
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -34,22 +33,6 @@ const (
 	DeleteFinished
 )
 
-// Segment is one upload of a log segment.
-type Segment struct {
-	PartitionID
-	ID            uuid.UUID
-	Base, Next    int64 // the offsets are [Base, Next)
-	Size          int64
-	MaxTimestamp  int64
-	Epochs        []checkpoint.EpochStart // ascending and never empty
-	TxnIndexEmpty bool
-	State         State
-	Broker        int32 // that uploaded it
-	StartedMs     int64
-
-	custom []byte // a plugin's metadata, which updates repeat
-}
-
 // Partition holds the remote segments of one partition.
 type Partition struct {
 	// Segments are ordered by base offset. They can overlap, because replicas roll at different
@@ -66,8 +49,6 @@ type Partition struct {
 	Version uint64
 	// HighestNext is at or above the Next of every segment.
 	HighestNext int64
-
-	byID map[uuid.UUID]*Segment
 }
 
 // Abandoned is an upload that was deleted unfinished.
@@ -76,8 +57,27 @@ type Abandoned struct {
 	DeletedMs int64
 }
 
-// Segment returns a segment in its current state, or nil.
-func (p *Partition) Segment(id uuid.UUID) *Segment { return p.byID[id] }
+// Current returns a segment in its current state, or nil.
+func (p *Partition) Current(s *Segment) *Segment {
+	if i := p.position(s); i < len(p.Segments) && p.Segments[i].ID == s.ID {
+		return p.Segments[i]
+	}
+	return nil
+}
+
+// indexOf finds the segment that an update names, or returns -1. It searches from both ends, because
+// uploads finish at one and deletions begin at the other.
+func (p *Partition) indexOf(id uuid.UUID) int {
+	for low, high := 0, len(p.Segments)-1; low <= high; low, high = low+1, high-1 {
+		if p.Segments[high].ID == id {
+			return high
+		}
+		if p.Segments[low].ID == id {
+			return low
+		}
+	}
+	return -1
+}
 
 // With returns a partition that has only Segments: those of p, and some more.
 func (p *Partition) With(more []*Segment) *Partition {
@@ -103,13 +103,12 @@ func (p *Partition) position(s *Segment) int {
 }
 
 func (p *Partition) add(s *Segment) {
-	if p.byID[s.ID] == nil {
+	if p.Current(s) == nil {
 		if len(p.Segments) > 0 {
-			s.Topic = p.Segments[0].Topic // so that all share one copy
+			s.PartitionID = p.Segments[0].PartitionID // so that all share one copy
 		}
 		p.Version++
 		p.HighestNext = max(p.HighestNext, s.Next)
-		p.byID[s.ID] = s
 		p.Segments = slices.Insert(p.Segments, p.position(s), s)
 	}
 }
@@ -127,15 +126,17 @@ func (p *Partition) remove(i int) {
 
 // update ignores an invalid transition, as Kafka does: two brokers may race.
 func (p *Partition) update(id uuid.UUID, state State, custom []byte, atMs int64) {
-	old := p.byID[id]
-	if old == nil || state <= old.State || state == DeleteFinished && old.State != DeleteStarted {
+	i := p.indexOf(id)
+	if i < 0 {
+		return
+	}
+	old := p.Segments[i]
+	if state <= old.State || state == DeleteFinished && old.State != DeleteStarted {
 		return
 	}
 	p.Version++
-	i := p.position(old)
 	switch {
 	case state == DeleteFinished:
-		delete(p.byID, id)
 		p.remove(i)
 		return
 	case state == DeleteStarted && old.State == CopyStarted:
@@ -144,8 +145,9 @@ func (p *Partition) update(id uuid.UUID, state State, custom []byte, atMs int64)
 		p.DeletedTo = max(p.DeletedTo, old.Next)
 	}
 	s := *old
-	s.State, s.custom = state, custom
-	p.Segments[i], p.byID[id] = &s, &s
+	s.State = state
+	s.setCustom(custom)
+	p.Segments[i] = &s
 }
 
 // Catalog is the state that the records of one metadata partition add up to.
@@ -155,7 +157,7 @@ type Catalog map[PartitionID]*Partition
 func (c Catalog) Partition(id PartitionID) *Partition {
 	p := c[id]
 	if p == nil {
-		p = &Partition{byID: map[uuid.UUID]*Segment{}}
+		p = new(Partition)
 		c[id] = p
 	}
 	return p

@@ -11,7 +11,7 @@ import (
 
 // FuzzRemoteMetadata: whatever the records are, the catalog has only valid segments, in order.
 func FuzzRemoteMetadata(f *testing.F) {
-	s := &Segment{PartitionID: PartitionID{Topic: "t"}, ID: uuid.UUID{1}, Next: 10, Size: 100, Epochs: []checkpoint.EpochStart{{}}}
+	s := Segment{PartitionID: &PartitionID{Topic: "t"}, ID: uuid.UUID{1}, Next: 10, Size: 100}.WithEpochs(checkpoint.EpochStart{})
 	started, err1 := s.StartRecord()
 	finished, err2 := s.WithNotes(Notes{OverlapTo: 1, OverlapBytes: 10}).UpdateRecord(CopyFinished, 1, 1)
 	marked, err3 := s.MarkRecord(1, 2)
@@ -30,7 +30,7 @@ func FuzzRemoteMetadata(f *testing.F) {
 				t.Error("the segments are out of order")
 			}
 			for _, s := range p.Segments {
-				if notes, _ := s.Notes(); s.Base < 0 || s.Next <= s.Base || len(s.Epochs) == 0 || p.Segment(s.ID) != s {
+				if notes, _ := s.Notes(); s.Base < 0 || s.Next <= s.Base || len(s.Epochs()) == 0 || p.Current(s) != s {
 					t.Errorf("the catalog has %+v with %+v", s, notes)
 				}
 			}

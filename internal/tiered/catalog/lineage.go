@@ -17,7 +17,7 @@ type Lineage struct {
 }
 
 // Lineage returns the segment's own history.
-func (s *Segment) Lineage() Lineage { return Lineage{s.Epochs, s.Next} }
+func (s *Segment) Lineage() Lineage { return Lineage{s.Epochs(), s.Next} }
 
 // EpochAt returns the epoch of the record at an offset, or -1.
 func (l Lineage) EpochAt(offset int64) int32 {
@@ -53,9 +53,10 @@ func (l Lineage) Between(from, to int64) (epochs []checkpoint.EpochStart) {
 
 // SharedTo returns the offset up to which the records of s are in the lineage; s.Base if none is.
 func (l Lineage) SharedTo(s *Segment) int64 {
-	for _, e := range slices.Backward(s.Epochs) {
+	own := Lineage{s.Epochs(), s.Next}
+	for _, e := range slices.Backward(own.Epochs) {
 		from, to := l.bounds(e.Epoch)
-		start, end := s.Lineage().bounds(e.Epoch)
+		start, end := own.bounds(e.Epoch)
 		if max(from, start) < min(to, end) {
 			return min(to, end)
 		}

@@ -24,18 +24,40 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the CRC of an index, as Notes hold it.
 func Checksum(index []byte) uint32 { return crc32.Checksum(index, castagnoli) }
 
+// smallNotes are the Notes of an upload without overlapping bytes.
+type smallNotes struct {
+	txnIndexCRC, leaderEpochsCRC uint32
+	overlapTo                    int32 // relative to the segment's base offset
+}
+
+func (n smallNotes) expand(base int64) Notes {
+	return Notes{TxnIndexCRC: n.txnIndexCRC, LeaderEpochsCRC: n.leaderEpochsCRC, OverlapTo: base + int64(n.overlapTo)}
+}
+
+// appendTo encodes the notes as custom metadata.
+func (n Notes) appendTo(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(append(b, 1), notesTag), notesBytes)
+	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, n.TxnIndexCRC), n.LeaderEpochsCRC)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.OverlapTo)), uint64(n.OverlapBytes))
+}
+
 // WithNotes returns a copy of the segment whose update records carry the notes.
 func (s *Segment) WithNotes(n Notes) *Segment {
-	b := binary.AppendUvarint(binary.AppendUvarint([]byte{1}, notesTag), notesBytes)
-	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, n.TxnIndexCRC), n.LeaderEpochsCRC)
 	noted := *s
-	noted.custom = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.OverlapTo)), uint64(n.OverlapBytes))
+	noted.setCustom(n.appendTo(nil))
 	return &noted
 }
 
 // Notes returns false for a segment that Kafka or an earlier version has uploaded.
 func (s *Segment) Notes() (Notes, bool) {
-	b := s.taggedField(notesTag)
+	if s.hasSmallNotes {
+		return s.notes.expand(s.Base), true
+	}
+	return parseNotes(s.custom())
+}
+
+func parseNotes(custom []byte) (Notes, bool) {
+	b := taggedField(custom, notesTag)
 	if len(b) < notesBytes {
 		return Notes{}, false
 	}
@@ -46,8 +68,7 @@ func (s *Segment) Notes() (Notes, bool) {
 }
 
 // taggedField returns nil if the custom metadata lacks the tag or has another format.
-func (s *Segment) taggedField(want uint64) []byte {
-	b := s.custom
+func taggedField(b []byte, want uint64) []byte {
 	uvarint := func() uint64 {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {

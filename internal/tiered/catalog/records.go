@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
@@ -32,7 +31,7 @@ func (s *Segment) StartRecord() ([]byte, error) {
 	}
 	p := &r.RemoteLogSegmentId.TopicIdPartition
 	r.RemoteLogSegmentId.Id, p.Name, p.Id, p.Partition = s.ID, s.Topic, s.TopicID, s.Partition
-	for _, e := range s.Epochs {
+	for _, e := range s.Epochs() {
 		r.SegmentLeaderEpochs = append(r.SegmentLeaderEpochs,
 			protocol.RemoteLogSegmentMetadataRecordSegmentLeaderEpochEntry{LeaderEpoch: e.Epoch, Offset: e.Start})
 	}
@@ -42,7 +41,7 @@ func (s *Segment) StartRecord() ([]byte, error) {
 // UpdateRecord returns the value that moves the segment to a state.
 func (s *Segment) UpdateRecord(state State, broker int32, nowMs int64) ([]byte, error) {
 	r := protocol.RemoteLogSegmentMetadataUpdateRecord{
-		BrokerId: broker, EventTimestampMs: nowMs, CustomMetadata: s.custom, RemoteLogSegmentState: int8(state),
+		BrokerId: broker, EventTimestampMs: nowMs, CustomMetadata: s.custom(), RemoteLogSegmentState: int8(state),
 	}
 	p := &r.RemoteLogSegmentId.TopicIdPartition
 	r.RemoteLogSegmentId.Id, p.Name, p.Id, p.Partition = s.ID, s.Topic, s.TopicID, s.Partition
@@ -92,21 +91,23 @@ func (c Catalog) applyStart(d *wire.Decoder, keep func(PartitionID) bool) error 
 		return err
 	}
 	p := r.RemoteLogSegmentId.TopicIdPartition
-	s := &Segment{
-		PartitionID: PartitionID{p.Name, p.Id, p.Partition}, ID: r.RemoteLogSegmentId.Id,
-		Base: r.StartOffset, Next: r.EndOffset + 1, Size: int64(r.SegmentSizeInBytes), MaxTimestamp: r.MaxTimestampMs,
-		TxnIndexEmpty: r.TxnIndexEmpty, Broker: r.BrokerId, StartedMs: r.EventTimestampMs, custom: bytes.Clone(r.CustomMetadata),
-	}
+	var epochs []checkpoint.EpochStart
 	for _, e := range r.SegmentLeaderEpochs {
-		s.Epochs = append(s.Epochs, checkpoint.EpochStart{Epoch: e.LeaderEpoch, Start: e.Offset})
+		epochs = append(epochs, checkpoint.EpochStart{Epoch: e.LeaderEpoch, Start: e.Offset})
 	}
-	slices.SortFunc(s.Epochs, func(a, b checkpoint.EpochStart) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	slices.SortFunc(epochs, func(a, b checkpoint.EpochStart) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	s := Segment{
+		PartitionID: &PartitionID{p.Name, p.Id, p.Partition}, ID: r.RemoteLogSegmentId.Id,
+		Base: r.StartOffset, Next: r.EndOffset + 1, Size: int64(r.SegmentSizeInBytes), MaxTimestamp: r.MaxTimestampMs,
+		TxnIndexEmpty: r.TxnIndexEmpty, Broker: r.BrokerId, StartedMs: r.EventTimestampMs,
+	}.WithEpochs(epochs...)
+	s.setCustom(r.CustomMetadata)
 	// The topic's name becomes part of a file name.
-	if s.Base < 0 || s.Next <= s.Base || s.Size < 0 || len(s.Epochs) == 0 || strings.ContainsAny(s.Topic, `/\`) {
+	if s.Base < 0 || s.Next <= s.Base || s.Size < 0 || len(epochs) == 0 || strings.ContainsAny(s.Topic, `/\`) {
 		return fmt.Errorf("segment %s has an invalid topic, offset range, size or epoch list", s.ID)
 	}
-	if keep(s.PartitionID) {
-		c.Partition(s.PartitionID).add(s)
+	if keep(*s.PartitionID) {
+		c.Partition(*s.PartitionID).add(s)
 	}
 	return nil
 }
@@ -121,7 +122,7 @@ func (c Catalog) applyUpdate(d *wire.Decoder, keep func(PartitionID) bool) error
 		return fmt.Errorf("unknown segment state %d", state)
 	}
 	if id := (PartitionID{p.Name, p.Id, p.Partition}); keep(id) {
-		c.Partition(id).update(r.RemoteLogSegmentId.Id, state, bytes.Clone(r.CustomMetadata), r.EventTimestampMs)
+		c.Partition(id).update(r.RemoteLogSegmentId.Id, state, r.CustomMetadata, r.EventTimestampMs)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func metadataOf(s *catalog.Segment) manifestMetadata {
 	}
 	owner := &m.Segment.Owner
 	m.Segment.ID, owner.TopicID, owner.Name.Topic, owner.Name.Partition = s.ID, s.TopicID, s.Topic, s.Partition
-	for _, e := range s.Epochs {
+	for _, e := range s.Epochs() {
 		m.Epochs[e.Epoch] = e.Start
 	}
 	return m

@@ -23,10 +23,10 @@ func TestAivenObjects(t *testing.T) {
 			`"topicPartition":{"topic":"t","partition":3}},"id":"AgAAAAAAAAAAAAAAAAAAAA"},"startOffset":10,"endOffset":19,` +
 			`"maxTimestampMs":0,"brokerId":0,"eventTimestampMs":0,"segmentLeaderEpochs":{"5":10}}}`
 	)
-	layout, s := Aiven{"p/", 4}, &catalog.Segment{
-		PartitionID: catalog.PartitionID{Topic: "t", TopicID: uuid.UUID{1}, Partition: 3}, ID: uuid.UUID{2},
-		Base: 10, Next: 20, Size: 7, Epochs: []checkpoint.EpochStart{{Epoch: 5, Start: 10}}, TxnIndexEmpty: true,
-	}
+	layout, s := Aiven{"p/", 4}, catalog.Segment{
+		PartitionID: &catalog.PartitionID{Topic: "t", TopicID: uuid.UUID{1}, Partition: 3}, ID: uuid.UUID{2},
+		Base: 10, Next: 20, Size: 7, TxnIndexEmpty: true,
+	}.WithEpochs(checkpoint.EpochStart{Epoch: 5, Start: 10})
 	files, stored := Files{Records: InMemory([]byte("records"))}, map[string]string{}
 	for i, content := range []string{"", "t", "ss", "eee", ""} {
 		files.Indexes[i] = InMemory([]byte(content))

@@ -13,7 +13,7 @@ func FuzzManifest(f *testing.F) {
 		`"segmentIndexes":{"offset":{"position":0,"size":8},"timestamp":{"position":8,"size":0},"transaction":null},` +
 		`"remoteLogSegmentMetadata":{"remoteLogSegmentId":{"id":"AAAAAAAAAAAAAAAAAAAAAQ"},"segmentLeaderEpochs":{"0":0}}}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		layout, s := Aiven{}, &catalog.Segment{Size: 9}
+		layout, s := Aiven{}, &catalog.Segment{PartitionID: new(catalog.PartitionID), Size: 9}
 		read := func(r Range) ([]byte, error) {
 			if r.Key != key(layout, s, manifestSuffix) && (r.Key != key(layout, s, indexesSuffix) || r.Offset < 0 || r.Length <= 0) {
 				t.Errorf("it reads %+v", r)

@@ -74,7 +74,7 @@ func InMemory(b []byte) *io.SectionReader {
 }
 
 func key(l Layout, s *catalog.Segment, suffix string) string {
-	return fmt.Sprintf("%s%020d-%s%s", l.Prefix(s.PartitionID), s.Base, s.ID, suffix)
+	return fmt.Sprintf("%s%020d-%s%s", l.Prefix(*s.PartitionID), s.Base, s.ID, suffix)
 }
 
 const recordsSuffix = ".log"

@@ -23,7 +23,7 @@ import (
 func (f *fixture) uploadTransactions(log string) (spans catalog.Spans) {
 	producers, offset := producer.NewState(math.MaxInt64), int64(0)
 	for i, word := range strings.Fields(log) {
-		s := &catalog.Segment{ID: uuid.UUID{byte(i), byte(i >> 8)}, Base: offset}
+		s := &catalog.Segment{PartitionID: new(catalog.PartitionID), ID: uuid.UUID{byte(i), byte(i >> 8)}, Base: offset}
 		var records []byte
 		for _, letter := range word {
 			batch := transactionalBatch(offset, letter)

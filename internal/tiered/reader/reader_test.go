@@ -56,7 +56,9 @@ func (f *fixture) upload(base, next int64) *catalog.Segment {
 		}
 	}
 	f.segments++
-	s := &catalog.Segment{ID: uuid.UUID{f.segments}, Base: base, Next: next, Size: int64(len(records)), Epochs: []checkpoint.EpochStart{{Start: base}}}
+	s := catalog.Segment{
+		PartitionID: new(catalog.PartitionID), ID: uuid.UUID{f.segments}, Base: base, Next: next, Size: int64(len(records)),
+	}.WithEpochs(checkpoint.EpochStart{Start: base})
 	s.Partition = int32(f.segments)
 	for i, content := range [][]byte{records, nil, nil, producers.EncodeSnapshot(), []byte("0\n1\n0 0\n")} {
 		f.w.Bucket().Objects[objects.Local{}.Keys(s)[i]] = content
@@ -68,7 +70,7 @@ func (f *fixture) upload(base, next int64) *catalog.Segment {
 func (f *fixture) consume(from int64, segments ...*catalog.Segment) (peak int64) {
 	left := len(segments)
 	for _, s := range segments {
-		fetch := Fetch{Partition: s.PartitionID, Spans: catalog.Spans{{Segment: s, To: s.Next}}, Offset: from, UpTo: s.Next, LocalStart: s.Next, MaxBytes: 3000}
+		fetch := Fetch{Partition: *s.PartitionID, Spans: catalog.Spans{{Segment: s, To: s.Next}}, Offset: from, UpTo: s.Next, LocalStart: s.Next, MaxBytes: 3000}
 		var poll func()
 		poll = func() {
 			got, err := f.Fetch(fetch, func() {})
