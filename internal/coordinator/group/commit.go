@@ -160,13 +160,16 @@ type fetchedTopic struct {
 }
 
 type fetchedPartition struct {
-	partition int32
-	offset    offset
-	err       int16
+	partition, leaderEpoch int32
+	offset                 int64
+	metadata               string
+	err                    int16
 }
 
-// noOffset is the result for a partition without a committed offset.
-var noOffset = offset{offset: -1, leaderEpoch: -1}
+// withoutOffset is the result for a partition that has an error or no committed offset.
+func withoutOffset(partition int32, err int16) fetchedPartition {
+	return fetchedPartition{partition: partition, leaderEpoch: -1, offset: -1, err: err}
+}
 
 // fetch reads a group's offsets from memory. The result may include writes whose records are not
 // committed in __consumer_offsets yet, so the caller waits for that before it responds.
@@ -186,21 +189,23 @@ func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 		topics = nil
 		for tp := range committed.all() {
 			if len(topics) == 0 || topics[len(topics)-1].name != tp.topic {
-				topics = append(topics, fetchTopic{name: tp.topic})
+				topics = append(topics, fetchTopic{name: tp.topic, partitions: make([]int32, 0, len(committed.of(tp.topic).entries))})
 			}
 			t := &topics[len(topics)-1]
 			t.partitions = append(t.partitions, tp.partition)
 		}
 	}
+	mayBeUnstable := r.requireStable && len(s.offsets.openProducers[r.groupID]) > 0
 	results := make([]fetchedTopic, 0, len(topics))
 	for _, t := range topics {
 		topicResult := fetchedTopic{t.name, t.id, make([]fetchedPartition, 0, len(t.partitions))}
+		ofTopic := committed.of(t.name)
 		for _, p := range t.partitions {
-			f := fetchedPartition{partition: p, offset: noOffset}
-			if r.requireStable && s.offsets.hasPending(r.groupID, t.name, p) {
+			f := withoutOffset(p, kerr.None)
+			if mayBeUnstable && s.offsets.hasPending(r.groupID, t.name, p) {
 				f.err = kerr.UnstableOffsetCommit.Code
-			} else if o, ok := committed.get(t.name, p); ok && o.matchesTopic(t.id) {
-				f.offset = o
+			} else if o, ok := ofTopic.get(p); ok && o.matchesTopic(t.id) {
+				f = fetchedPartition{partition: p, leaderEpoch: o.leaderEpoch, offset: o.offset, metadata: o.metadata}
 			}
 			topicResult.partitions = append(topicResult.partitions, f)
 		}

@@ -65,8 +65,7 @@ func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinato
 		return nil, false
 	}
 	var due []topicPartition
-	for _, e := range offsets.entries {
-		tp, o := e.key, e.value
+	for tp, o := range offsets.all() {
 		expired := nowMs-startMs(o) >= s.cfg.OffsetsRetention.Milliseconds()
 		if o.expireTimeMs >= 0 {
 			expired = nowMs >= o.expireTimeMs
@@ -75,7 +74,6 @@ func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinato
 			due = append(due, tp)
 		}
 	}
-	slices.SortFunc(due, compareTopicPartition)
 	for _, tp := range due {
 		tombstones = append(tombstones, offsetTombstone(g.groupID(), tp.topic, tp.partition))
 	}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -78,11 +79,12 @@ func (s *Service) topicResponse(t fetchedTopic, byID bool) (protocol.OffsetFetch
 		}
 		result.TopicId = topic.ID
 	}
-	for _, p := range t.partitions {
+	result.Partitions = slices.Grow(result.Partitions, len(t.partitions))
+	for i, p := range t.partitions {
 		partitionResp := protocol.NewOffsetFetchResponsePartitions()
 		partitionResp.PartitionIndex, partitionResp.ErrorCode = p.partition, p.err
-		partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
-		partitionResp.Metadata = &p.offset.metadata
+		partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset, p.leaderEpoch
+		partitionResp.Metadata = &t.partitions[i].metadata
 		result.Partitions = append(result.Partitions, partitionResp)
 	}
 	return result, true
@@ -121,7 +123,7 @@ func (s *Service) fetchOneGroup(version int16, req *protocol.OffsetFetchRequest,
 			for _, t := range r.topics {
 				result := fetchedTopic{name: t.name}
 				for _, p := range t.partitions {
-					result.partitions = append(result.partitions, fetchedPartition{p, noOffset, kerr.Code(err)})
+					result.partitions = append(result.partitions, withoutOffset(p, kerr.Code(err)))
 				}
 				topics = append(topics, result)
 			}
@@ -130,11 +132,12 @@ func (s *Service) fetchOneGroup(version int16, req *protocol.OffsetFetchRequest,
 		for _, t := range topics {
 			result := protocol.NewOffsetFetchResponseTopic()
 			result.Name = t.name
-			for _, p := range t.partitions {
+			result.Partitions = slices.Grow(result.Partitions, len(t.partitions))
+			for i, p := range t.partitions {
 				partitionResp := protocol.NewOffsetFetchResponsePartition()
 				partitionResp.PartitionIndex, partitionResp.ErrorCode = p.partition, p.err
-				partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
-				partitionResp.Metadata = &p.offset.metadata
+				partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset, p.leaderEpoch
+				partitionResp.Metadata = &t.partitions[i].metadata
 				result.Partitions = append(result.Partitions, partitionResp)
 			}
 			resp.Topics = append(resp.Topics, result)

@@ -8,11 +8,14 @@ import (
 
 // The estimated memory of a group's parts, in bytes, without their names and contents.
 const (
-	groupBytes         = 400
+	groupBytes         = 280
 	memberBytes        = 800
 	pendingMemberBytes = 300
-	offsetBytes        = 160
-	topicIndexBytes    = 240 // one topic in offsets.groupsByTopic
+	groupOffsetsBytes  = 120 // a topicOffsets
+	topicBytes         = 136 // a partitionOffsets
+	offsetBytes        = 38  // an offsetEntry, and spare capacity
+	extraBytes         = 48  // an offsetExtra, likewise
+	topicIndexBytes    = 240 // one topic in offsets.readersByTopic
 	protocolEntryBytes = 64
 	// After replay, one record of a serverAssignedGroup is estimated to occupy recordBytes plus
 	// recordExpansion times the size of its value.
@@ -40,14 +43,16 @@ func (s *shard) Bytes() (bytes int64, transient bool) {
 	return int64(n), transient
 }
 
-func sizeOfOffset(topic string, o offset) int { return offsetBytes + len(topic) + len(o.metadata) }
+func (t *topicOffsets) bytesWithID() int {
+	if t.total == 0 {
+		return 0
+	}
+	return groupOffsetsBytes + len(t.group) + t.bytes
+}
 
 func (g groupOffsets) bytes() (n int) {
-	for id, t := range g {
-		n += len(id)
-		for i := range t.entries {
-			n += sizeOfOffset(t.entries[i].key.topic, t.entries[i].value)
-		}
+	for _, t := range g {
+		n += t.bytesWithID()
 	}
 	return n
 }
@@ -158,13 +163,17 @@ func (s *shard) admitHeartbeat(groupID string, epoch int32, resubscribes bool, r
 func (s *shard) admitCommit(r *commitRequest) error {
 	newOffsetBytes, growth, committed := 0, 0, s.offsets.committed[r.groupID]
 	for _, t := range r.topics {
+		ofTopic := committed.of(t.name)
+		if ofTopic == nil && len(t.partitions) > 0 {
+			newOffsetBytes += topicBytes + len(t.name)
+		}
 		for _, p := range t.partitions {
 			metadata := len(stringOr(p.CommittedMetadata, ""))
-			switch old, exists := committed.get(t.name, p.PartitionIndex); {
+			switch old, exists := ofTopic.get(p.PartitionIndex); {
 			case !exists:
-				newOffsetBytes += offsetBytes + len(t.name) + metadata
+				newOffsetBytes += offsetBytes + metadata
 			case r.txn != nil:
-				growth += offsetBytes + len(t.name) + metadata
+				growth += offsetBytes + metadata
 			default:
 				growth += metadata - len(old.metadata)
 			}

@@ -33,54 +33,58 @@ type offsets struct {
 	openProducers map[string]map[int64]struct{} // by group: the producers with pending offsets
 
 	// These sum up committed, so that neither a topic's deletion nor the budget has to visit it.
-	groupsByTopic  map[string]map[*topicOffsets]int // topic → group → number of offsets
+	readersByTopic map[string]topicReaders
 	committedBytes int
+}
+
+// topicReaders are the groups with a committed offset for a topic.
+type topicReaders struct {
+	topic  string // the one copy of the name that they share
+	groups map[*topicOffsets]struct{}
 }
 
 func newOffsets() offsets {
 	return offsets{
-		committed:     make(groupOffsets),
-		pending:       make(map[int64]groupOffsets),
-		openProducers: make(map[string]map[int64]struct{}),
-		groupsByTopic: make(map[string]map[*topicOffsets]int),
+		committed:      make(groupOffsets),
+		pending:        make(map[int64]groupOffsets),
+		openProducers:  make(map[string]map[int64]struct{}),
+		readersByTopic: make(map[string]topicReaders),
 	}
 }
 
 func (o *offsets) putCommitted(group, topic string, partition int32, v offset) {
-	o.committedBytes += sizeOfOffset(topic, v)
-	if old, replaced := o.committed.put(group, topic, partition, v); replaced {
-		o.committedBytes -= sizeOfOffset(topic, old)
+	ofGroup := o.committed.open(group)
+	o.committedBytes -= ofGroup.bytesWithID()
+	added := ofGroup.put(topic, partition, v)
+	o.committedBytes += ofGroup.bytesWithID()
+	if added == nil {
 		return
 	}
-	if o.groupsByTopic[topic] == nil {
-		o.groupsByTopic[topic] = make(map[*topicOffsets]int)
+	readers, ok := o.readersByTopic[topic]
+	if !ok {
+		readers = topicReaders{topic, map[*topicOffsets]struct{}{}}
+		o.readersByTopic[topic] = readers
 		o.committedBytes += topicIndexBytes
 	}
-	ofGroup := o.committed[group]
-	o.groupsByTopic[topic][ofGroup]++
-	if ofGroup.count() == 1 {
-		o.committedBytes += len(group)
-	}
+	readers.groups[ofGroup] = struct{}{}
+	added.topic = readers.topic
 }
 
 func (o *offsets) removeCommitted(group, topic string, partition int32) {
 	ofGroup := o.committed[group]
-	old, ok := ofGroup.get(topic, partition)
-	if !ok {
+	if _, ok := ofGroup.get(topic, partition); !ok {
 		return
 	}
+	o.committedBytes -= ofGroup.bytesWithID()
 	o.committed.remove(group, topic, partition)
-	o.committedBytes -= sizeOfOffset(topic, old)
-	if o.committed[group] == nil {
-		o.committedBytes -= len(group)
+	o.committedBytes += ofGroup.bytesWithID()
+	if ofGroup.of(topic) != nil {
+		return
 	}
-	groups := o.groupsByTopic[topic]
-	groups[ofGroup]--
-	if groups[ofGroup] == 0 {
-		delete(groups, ofGroup)
-	}
+	groups := o.readersByTopic[topic].groups
+	delete(groups, ofGroup)
 	if len(groups) == 0 {
-		delete(o.groupsByTopic, topic)
+		delete(o.readersByTopic, topic)
 		o.committedBytes -= topicIndexBytes
 	}
 }
@@ -88,7 +92,7 @@ func (o *offsets) removeCommitted(group, topic string, partition int32) {
 // groupsOf lists the groups with a committed or pending offset for one of the topics, sorted.
 func (o *offsets) groupsOf(topics map[string]uuid.UUID) (groups []string) {
 	for name := range topics {
-		for ofGroup := range o.groupsByTopic[name] {
+		for ofGroup := range o.readersByTopic[name].groups {
 			groups = append(groups, ofGroup.group)
 		}
 	}

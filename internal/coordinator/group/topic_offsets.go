@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -19,116 +20,112 @@ func compareTopicPartition(a, b topicPartition) int {
 
 // topicOffsets is one group's offsets by topic and partition. A nil pointer reads as empty.
 type topicOffsets struct {
-	group   string
-	entries []offsetEntry          // unordered
-	index   map[topicPartition]int // positions in entries; nil up to maxScanned entries
+	group  string
+	topics []*partitionOffsets // sorted by name; none is empty
+	total  int                 // the number of offsets
+	bytes  int                 // the estimated memory, without the group's id
 	// lastCommitMs is the latest commit time that any entry has had.
 	lastCommitMs int64
 }
-
-type offsetEntry struct {
-	key   topicPartition
-	value offset
-}
-
-// maxScanned is the number of offsets up to which a group uses a linear search. For such small
-// groups, an index would double the memory.
-const maxScanned = 16
 
 func (t *topicOffsets) count() int {
 	if t == nil {
 		return 0
 	}
-	return len(t.entries)
+	return t.total
 }
 
-func (t *topicOffsets) find(tp topicPartition) (int, bool) {
+func (t *topicOffsets) position(topic string) (int, bool) {
+	return slices.BinarySearchFunc(t.topics, topic, func(p *partitionOffsets, topic string) int { return strings.Compare(p.topic, topic) })
+}
+
+// of returns the offsets of a topic, or nil.
+func (t *topicOffsets) of(topic string) *partitionOffsets {
 	if t == nil {
-		return 0, false
+		return nil
 	}
-	if t.index != nil {
-		i, ok := t.index[tp]
-		return i, ok
+	if i, ok := t.position(topic); ok {
+		return t.topics[i]
 	}
-	for i := range t.entries {
-		if t.entries[i].key == tp {
-			return i, true
-		}
-	}
-	return 0, false
+	return nil
 }
 
 func (t *topicOffsets) get(topic string, partition int32) (offset, bool) {
-	if i, ok := t.find(topicPartition{topic, partition}); ok {
-		return t.entries[i].value, true
-	}
-	return offset{}, false
+	return t.of(topic).get(partition)
 }
 
-// all yields a copy of the offsets, sorted by topic and partition.
+// all yields the offsets, sorted by topic and partition. They must not change meanwhile.
 func (t *topicOffsets) all() iter.Seq2[topicPartition, offset] {
 	return func(yield func(topicPartition, offset) bool) {
 		if t == nil {
 			return
 		}
-		sorted := slices.Clone(t.entries)
-		slices.SortFunc(sorted, func(a, b offsetEntry) int { return compareTopicPartition(a.key, b.key) })
-		for _, e := range sorted {
-			if !yield(e.key, e.value) {
-				return
+		for _, p := range t.topics {
+			for i := range p.entries {
+				if !yield(topicPartition{p.topic, p.entries[i].partition}, p.at(i)) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// put returns the offset that it has replaced, if there was one.
-func (t *topicOffsets) put(tp topicPartition, o offset) (old offset, replaced bool) {
+// put returns the offsets of the topic if this is its first, and otherwise nil.
+func (t *topicOffsets) put(topic string, partition int32, o offset) (added *partitionOffsets) {
 	t.lastCommitMs = max(t.lastCommitMs, o.commitTimeMs)
-	if i, ok := t.find(tp); ok {
-		old = t.entries[i].value
-		t.entries[i].value = o
-		return old, true
+	i, ok := t.position(topic)
+	if !ok {
+		added = &partitionOffsets{topic: topic, topicID: o.topicID}
+		t.topics = insert(t.topics, i, added)
 	}
-	t.entries = append(t.entries, offsetEntry{tp, o})
-	if t.index == nil && len(t.entries) > maxScanned {
-		t.index = make(map[topicPartition]int)
-	}
-	// Index the entries that are not indexed yet: all of them for a new index, or else the last
-	// one.
-	for i := len(t.index); t.index != nil && i < len(t.entries); i++ {
-		t.index[t.entries[i].key] = i
-	}
-	return offset{}, false
+	p := t.topics[i]
+	t.tally(p, -1)
+	p.put(partition, o)
+	t.tally(p, 1)
+	return added
 }
 
-// removeAt removes an entry by moving the last entry into its place.
-func (t *topicOffsets) removeAt(i int) {
-	last := len(t.entries) - 1
-	if t.index != nil {
-		t.index[t.entries[last].key] = i
-		delete(t.index, t.entries[i].key)
+func (t *topicOffsets) remove(topic string, partition int32) {
+	i, ok := t.position(topic)
+	if !ok {
+		return
 	}
-	t.entries[i] = t.entries[last]
-	t.entries = slices.Delete(t.entries, last, last+1)
+	p := t.topics[i]
+	t.tally(p, -1)
+	p.remove(partition)
+	t.tally(p, 1)
+	if len(p.entries) == 0 {
+		t.topics = removeAt(t.topics, i)
+	}
+}
+
+// tally adds a topic to the totals, or with a sign of -1 takes it out.
+func (t *topicOffsets) tally(p *partitionOffsets, sign int) {
+	t.total += sign * len(p.entries)
+	t.bytes += sign * p.bytes()
 }
 
 // groupOffsets maps a group id to its offsets. A group without offsets has no entry.
 type groupOffsets map[string]*topicOffsets
 
-func (g groupOffsets) put(group, topic string, partition int32, o offset) (old offset, replaced bool) {
+// open returns the offsets of a group, into which the caller must put one.
+func (g groupOffsets) open(group string) *topicOffsets {
 	t := g[group]
 	if t == nil {
 		t = &topicOffsets{group: group}
 		g[group] = t
 	}
-	return t.put(topicPartition{topic, partition}, o)
+	return t
+}
+
+func (g groupOffsets) put(group, topic string, partition int32, o offset) {
+	g.open(group).put(topic, partition, o)
 }
 
 func (g groupOffsets) remove(group, topic string, partition int32) {
-	t := g[group]
-	if i, ok := t.find(topicPartition{topic, partition}); ok {
-		t.removeAt(i)
-		if len(t.entries) == 0 {
+	if t := g[group]; t != nil {
+		t.remove(topic, partition)
+		if t.total == 0 {
 			delete(g, group)
 		}
 	}
@@ -137,8 +134,8 @@ func (g groupOffsets) remove(group, topic string, partition int32) {
 // withTopics returns the groups that have an offset for one of the topics, in no order.
 func (g groupOffsets) withTopics(topics map[string]uuid.UUID) (groups []string) {
 	for id, t := range g {
-		for i := range t.entries {
-			if _, ok := topics[t.entries[i].key.topic]; ok {
+		for _, p := range t.topics {
+			if _, ok := topics[p.topic]; ok {
 				groups = append(groups, id)
 				break
 			}

@@ -3,26 +3,45 @@ package group
 import (
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
+
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// The offsets of a group behave like a map, with and without their index.
+// The offsets of a group behave like a sorted map, with and without extras.
 func TestTopicOffsetsAgainstMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	for _, partitions := range []int32{2, maxScanned, 3 * maxScanned} {
-		groups, want := groupOffsets{}, map[topicPartition]offset{}
+	for _, partitions := range []int32{2, 16, 48} {
+		o, want := newOffsets(), map[topicPartition]offset{}
 		for i := range int64(2000) {
-			tp := topicPartition{"t", random.Int32N(partitions)}
+			tp := topicPartition{[]string{"t", "a", "z"}[random.IntN(3)], random.Int32N(partitions)}
+			v := offset{offset: i, leaderEpoch: int32(i + 1), commitTimeMs: i + 2, recordOffset: i + 3, expireTimeMs: -1, topicID: uuid.UUID{1}}
+			switch random.IntN(200) {
+			case 0:
+				v.metadata = "metadata"
+			case 1:
+				v.expireTimeMs = i
+			case 2:
+				v.topicID = uuid.Zero
+			}
 			if random.IntN(2) == 0 {
-				want[tp] = offset{offset: i}
-				groups.put("g", tp.topic, tp.partition, want[tp])
+				want[tp] = v
+				o.putCommitted("g", tp.topic, tp.partition, v)
 			} else {
 				delete(want, tp)
-				groups.remove("g", tp.topic, tp.partition)
+				o.removeCommitted("g", tp.topic, tp.partition)
 			}
-			got, _ := groups["g"].get(tp.topic, tp.partition)
-			if got != want[tp] || !maps.Equal(maps.Collect(groups["g"].all()), want) || len(groups) != min(len(want), 1) {
-				t.Fatalf("step %d: %+v, want %v", i, groups["g"], want)
+			o.checkTotals()
+			ofGroup := o.committed["g"]
+			var order []topicPartition
+			for tp := range ofGroup.all() {
+				order = append(order, tp)
+			}
+			got, _ := ofGroup.get(tp.topic, tp.partition)
+			if got != want[tp] || !maps.Equal(maps.Collect(ofGroup.all()), want) || len(o.committed) != min(len(want), 1) ||
+				ofGroup.count() != len(want) || !slices.IsSortedFunc(order, compareTopicPartition) {
+				t.Fatalf("step %d: %+v, want %v", i, ofGroup, want)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func TestUnrelatedOffsetsCostNoAllocations(t *testing.T) {
 				t.Errorf("%s takes %v allocations beside 500 other groups", name, allocations)
 			}
 		}
-		if byTopic := s.offsets.groupsByTopic; len(byTopic) != 1 || len(byTopic["t"]) != 500 {
+		if byTopic := s.offsets.readersByTopic; len(byTopic) != 1 || len(byTopic["t"].groups) != 500 {
 			t.Errorf("the remaining offsets are %v", byTopic)
 		}
 		if _, transient := s.Bytes(); transient {
@@ -52,13 +52,6 @@ func TestFindingATopicsGroupsVisitsNoOthers(t *testing.T) {
 }
 
 func TestTheBudgetCountsTheIndexOfTopics(t *testing.T) {
-	liveHeap := func() int {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // the second one empties the pools
-		runtime.ReadMemStats(&m)
-		return int(m.HeapAlloc)
-	}
 	for _, c := range []struct{ groups, topics, idBytes int }{{10, 1000, 3000}, {1, 20000, 30}} {
 		before, o := liveHeap(), newOffsets()
 		for i := range c.groups * c.topics { // each record brings its own copy of the id
@@ -71,18 +64,47 @@ func TestTheBudgetCountsTheIndexOfTopics(t *testing.T) {
 	}
 }
 
+func TestAnOffsetTakesFewBytes(t *testing.T) {
+	const groups = 2000
+	for partitions, most := range map[int32]int{1: 340, 10: 70, 50: 48} {
+		before, o := liveHeap(), newOffsets()
+		for i := range groups * partitions {
+			o.putCommitted(fmt.Sprint("application-", i/partitions), "orders", i%partitions, offset{expireTimeMs: -1})
+		}
+		if used := liveHeap() - before; used > most*groups*int(partitions) || used > o.committedBytes*11/10 {
+			t.Errorf("groups of %d offsets use %d bytes each, and the budget counts %d", partitions, used/groups, o.committedBytes/groups)
+		}
+		runtime.KeepAlive(&o)
+	}
+}
+
+func liveHeap() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // the second one empties the pools
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}
+
 // checkTotals compares the running totals with the offsets. Each dump of a shard calls it.
 func (o *offsets) checkTotals() {
-	counts := map[string]map[*topicOffsets]int{}
-	for _, t := range o.committed {
-		for _, e := range t.entries {
-			if counts[e.key.topic] == nil {
-				counts[e.key.topic] = map[*topicOffsets]int{}
+	readers, bytes := map[string]map[*topicOffsets]struct{}{}, 0
+	for id, t := range o.committed {
+		bytes += groupOffsetsBytes + len(id)
+		for _, p := range t.topics {
+			if readers[p.topic] == nil {
+				readers[p.topic] = map[*topicOffsets]struct{}{}
+				bytes += topicIndexBytes
 			}
-			counts[e.key.topic][t]++
+			readers[p.topic][t] = struct{}{}
+			bytes += topicBytes + len(p.topic) + len(p.entries)*offsetBytes
+			for _, extra := range p.extras {
+				bytes += extraBytes + len(extra.metadata)
+			}
 		}
 	}
-	if bytes := o.committed.bytes() + len(counts)*topicIndexBytes; bytes != o.committedBytes || !maps.EqualFunc(counts, o.groupsByTopic, maps.Equal) {
-		panic(fmt.Sprintf("the totals are %d bytes and %v, want %d and %v", o.committedBytes, o.groupsByTopic, bytes, counts))
+	same := func(want map[*topicOffsets]struct{}, got topicReaders) bool { return maps.Equal(want, got.groups) }
+	if bytes != o.committedBytes || !maps.EqualFunc(readers, o.readersByTopic, same) {
+		panic(fmt.Sprintf("the totals are %d bytes and %v, want %d and %v", o.committedBytes, o.readersByTopic, bytes, readers))
 	}
 }

@@ -1,0 +1,120 @@
+package group
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// partitionOffsets is one group's offsets for one topic. A nil pointer reads as empty.
+type partitionOffsets struct {
+	topic   string
+	topicID uuid.UUID     // of all entries, unless there are extras
+	entries []offsetEntry // sorted by partition
+	// extras is parallel to entries. It is nil until an offset has metadata, a retention time of its own
+	// or another topic id.
+	extras        []offsetExtra
+	metadataBytes int
+}
+
+// offsetEntry is what every offset has: 32 bytes, which the GC does not scan.
+type offsetEntry struct {
+	partition, leaderEpoch             int32
+	offset, commitTimeMs, recordOffset int64
+}
+
+type offsetExtra struct {
+	metadata     string
+	expireTimeMs int64
+	topicID      uuid.UUID
+}
+
+func (p *partitionOffsets) noExtra() offsetExtra {
+	return offsetExtra{expireTimeMs: -1, topicID: p.topicID}
+}
+
+func (p *partitionOffsets) position(partition int32) (int, bool) {
+	// Most groups have an offset for every partition.
+	if i := int(partition); i >= 0 && i < len(p.entries) && p.entries[i].partition == partition {
+		return i, true
+	}
+	return slices.BinarySearchFunc(p.entries, partition, func(e offsetEntry, partition int32) int { return cmp.Compare(e.partition, partition) })
+}
+
+func (p *partitionOffsets) at(i int) offset {
+	e, extra := &p.entries[i], p.noExtra()
+	if p.extras != nil {
+		extra = p.extras[i]
+	}
+	return offset{
+		offset: e.offset, leaderEpoch: e.leaderEpoch, commitTimeMs: e.commitTimeMs, recordOffset: e.recordOffset,
+		metadata: extra.metadata, expireTimeMs: extra.expireTimeMs, topicID: extra.topicID,
+	}
+}
+
+func (p *partitionOffsets) get(partition int32) (offset, bool) {
+	if p == nil {
+		return offset{}, false
+	}
+	if i, ok := p.position(partition); ok {
+		return p.at(i), true
+	}
+	return offset{}, false
+}
+
+func (p *partitionOffsets) put(partition int32, o offset) {
+	i, ok := p.position(partition)
+	if !ok {
+		p.entries = insert(p.entries, i, offsetEntry{})
+		if p.extras != nil {
+			p.extras = insert(p.extras, i, offsetExtra{})
+		}
+	}
+	p.entries[i] = offsetEntry{partition, o.leaderEpoch, o.offset, o.commitTimeMs, o.recordOffset}
+	extra := offsetExtra{o.metadata, o.expireTimeMs, o.topicID}
+	if p.extras == nil && extra != p.noExtra() {
+		p.extras = slices.Repeat([]offsetExtra{p.noExtra()}, len(p.entries))
+	}
+	if p.extras != nil {
+		p.metadataBytes += len(extra.metadata) - len(p.extras[i].metadata)
+		p.extras[i] = extra
+	}
+}
+
+func (p *partitionOffsets) remove(partition int32) {
+	i, ok := p.position(partition)
+	if !ok {
+		return
+	}
+	p.entries = removeAt(p.entries, i)
+	if p.extras != nil {
+		p.metadataBytes -= len(p.extras[i].metadata)
+		p.extras = removeAt(p.extras, i)
+	}
+}
+
+// bytes returns the estimated memory.
+func (p *partitionOffsets) bytes() int {
+	if len(p.entries) == 0 {
+		return 0
+	}
+	return topicBytes + len(p.topic) + len(p.entries)*offsetBytes + len(p.extras)*extraBytes + p.metadataBytes
+}
+
+// insert is slices.Insert, but grows a full slice by an eighth and not by all of its size.
+func insert[E any](s []E, i int, e E) []E {
+	if len(s) == cap(s) {
+		s = append(slices.Grow([]E(nil), len(s)+len(s)/8+1), s...)
+	}
+	return slices.Insert(s, i, e)
+}
+
+// removeAt is slices.Delete for one element, but lets go of an array that is half empty.
+func removeAt[E any](s []E, i int) []E {
+	s = slices.Delete(s, i, i+1)
+	if len(s) < cap(s)/2 {
+		return slices.Clone(s)
+	}
+	return s
+}
