@@ -38,7 +38,7 @@ func (s *Service) DescribeTransactions(_ *rpc.Context, req *protocol.DescribeTra
 }
 
 func (s *shard) describe(id string) description {
-	t, ok := s.transactions[id]
+	t, ok := s.transactions.find(id)
 	if !ok {
 		return description{TransactionalId: id, ErrorCode: kerr.TransactionalIdNotFound.Code}
 	}
@@ -126,7 +126,7 @@ func (s *shard) list(f listFilter) (found []listing) {
 		return (len(f.states) == 0 || f.states[t.status.String()]) && (len(f.producers) == 0 || f.producers[t.producer.ID]) &&
 			(f.longerThanMs < 0 || now-t.startMs > f.longerThanMs)
 	}) {
-		t := s.transactions[id]
+		t := s.transactions.get(id)
 		found = append(found, listing{TransactionalId: id, ProducerId: t.producer.ID, TransactionState: t.status.String()})
 	}
 	return found

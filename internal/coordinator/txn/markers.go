@@ -39,7 +39,7 @@ type completion struct {
 }
 
 func (s *shard) startCompletion(id string) {
-	c := &completion{shard: s, id: id, decided: s.transactions[id], remaining: make(map[Partition]bool)}
+	c := &completion{shard: s, id: id, decided: s.transactions.get(id), remaining: make(map[Partition]bool)}
 	for _, p := range c.decided.partitions {
 		c.remaining[p] = true
 	}

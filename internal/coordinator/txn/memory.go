@@ -2,11 +2,14 @@ package txn
 
 import "github.com/ottla-io/ottla/internal/limits/budget"
 
-// The memory of a transactional id and of a partition in its transaction, without their names.
-const idBytes, partitionBytes = 200, 32
+// The memory of an idle transactional id, of any other, and of a partition in a transaction, without their names.
+const idleBytes, busyBytes, partitionBytes = 112, 240, 32
 
 func sizeOf(id string, t transaction) int {
-	size := idBytes + len(id)
+	if t.isIdle() {
+		return idleBytes + len(id)
+	}
+	size := busyBytes + len(id)
 	for _, p := range t.partitions {
 		size += partitionBytes + len(p.Topic)
 	}
@@ -14,7 +17,7 @@ func sizeOf(id string, t transaction) int {
 }
 
 // Bytes implements coordinator.Sized.
-func (s *shard) Bytes() (bytes int64, transient bool) { return int64(s.bytes), false }
+func (s *shard) Bytes() (bytes int64, transient bool) { return int64(s.transactions.bytes), false }
 
 // admit asks for room for a new transactional id, or for more partitions in a transaction. Ending a
 // transaction never needs room.

@@ -189,14 +189,14 @@ func TestTotalsFollowATransactionToItsExpiry(t *testing.T) {
 	r := newRig(t, 0, 60_000)
 	totals := func() (text string) {
 		r.svc.Censuses(func(c []Census) { text = fmt.Sprint(c[0].IDs, " ids, ", c[0].Open, " open, ") })
-		r.svc.runtime.Do(0, "test", func(s *shard) { text += fmt.Sprint(s.bytes, " bytes") }, func(err error) { t.Error(err) })
+		r.svc.runtime.Do(0, "test", func(s *shard) { text += fmt.Sprint(s.transactions.bytes, " bytes") }, func(err error) { t.Error(err) })
 		r.world.RunFor(time.Second)
 		return text
 	}
 	r.failOver()
-	r.expect(totals(), "1 ids, 1 open, 234 bytes")
+	r.expect(totals(), "1 ids, 1 open, 274 bytes")
 	r.commit(Producer{7, 0})
-	r.expect(totals(), "1 ids, 0 open, 201 bytes")
+	r.expect(totals(), "1 ids, 0 open, 113 bytes")
 	r.world.RunFor(2 * time.Hour)
 	r.expect(totals(), "0 ids, 0 open, 0 bytes")
 }

@@ -17,17 +17,14 @@ import (
 type shard struct {
 	svc          *Service
 	rt           *coordinator.Shard
-	transactions map[string]transaction
+	transactions table
 	completions  map[string]*completion // one for each transaction that is ending
-	open         map[string]struct{}    // the ids whose transaction is ongoing or ending
-	bytes        int                    // the estimated memory of transactions
 
 	abortTimer, expiryTimer *coordinator.Timer
 }
 
 func (s *Service) newShard(rt *coordinator.Shard) *shard {
-	sh := &shard{svc: s, rt: rt, transactions: make(map[string]transaction), completions: make(map[string]*completion)}
-	sh.open = make(map[string]struct{})
+	sh := &shard{svc: s, rt: rt, transactions: newTable(), completions: make(map[string]*completion)}
 	sh.abortTimer = rt.NewTimer("abort timed out transactions", sh.abortTimedOut)
 	sh.expiryTimer = rt.NewTimer("expire transactional ids", sh.expireIDs)
 	return sh
@@ -47,27 +44,18 @@ func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
 	if err := k.Decode(fields, 0); err != nil {
 		return err
 	}
-	id := k.TransactionalId
-	if old, ok := s.transactions[id]; ok {
-		s.bytes -= sizeOf(id, old)
-		delete(s.open, id)
-	}
 	if value == nil {
-		delete(s.transactions, id)
+		s.transactions.remove(k.TransactionalId)
 		return nil
 	}
 	t, err := decodeTransaction(value)
 	if errors.Is(err, wire.ErrUnsupportedVersion) { // the id's older state could abort a transaction that has committed
 		s.rt.Logger().Warn("Forgot a transactional id whose state a later release has written; its producer must start again, "+
-			"and ottla transactions find-hanging shows what it has left open", "transactionalId", id, "error", err)
-		delete(s.transactions, id)
+			"and ottla transactions find-hanging shows what it has left open", "transactionalId", k.TransactionalId, "error", err)
+		s.transactions.remove(k.TransactionalId)
 		return nil
 	}
-	s.transactions[id] = t
-	s.bytes += sizeOf(id, t)
-	if t.status == ongoing || t.status.ending() {
-		s.open[id] = struct{}{}
-	}
+	s.transactions.put(k.TransactionalId, t)
 	return err
 }
 
@@ -93,7 +81,7 @@ func (s *shard) Unloaded() {
 // where lists the matching transactional ids, sorted.
 func (s *shard) where(match func(transaction) bool) []string {
 	var ids []string
-	for id, t := range s.transactions {
+	for id, t := range s.transactions.all() {
 		if match(t) {
 			ids = append(ids, id)
 		}
@@ -105,8 +93,8 @@ func (s *shard) where(match func(transaction) bool) []string {
 // whereOpen is like where, but looks only at the open transactions.
 func (s *shard) whereOpen(match func(transaction) bool) []string {
 	var ids []string
-	for id := range s.open {
-		if match(s.transactions[id]) {
+	for id, t := range s.transactions.open() {
+		if match(t) {
 			ids = append(ids, id)
 		}
 	}
@@ -131,10 +119,7 @@ func (s *shard) input(newID int64) input {
 }
 
 func (s *shard) run(op *operation) {
-	t, ok := s.transactions[op.id]
-	if !ok {
-		t = unused
-	}
+	t, ok := s.transactions.find(op.id)
 	in := s.input(op.newID)
 	next, result := op.step(t, in)
 	if next != nil || errors.Is(result, errNeedsID) {
@@ -155,7 +140,7 @@ func (s *shard) run(op *operation) {
 			op.fail(err)
 			return
 		}
-		t = s.transactions[op.id]
+		t = s.transactions.get(op.id)
 	}
 	s.rt.WhenCommitted(func(err error) { op.done(t, cmp.Or(err, result)) })
 }
@@ -176,9 +161,11 @@ func (s *shard) write(id string, next *transaction, in input) error {
 	if err := s.rt.Apply([]coordinator.Record{{Key: recordKey(id), Value: next.encode(in.level)}}); err != nil {
 		return err
 	}
-	t := s.transactions[id]
-	t.lastEpoch = next.lastEpoch
-	s.transactions[id] = t
+	t := s.transactions.get(id)
+	if t.lastEpoch != next.lastEpoch {
+		t.lastEpoch = next.lastEpoch
+		s.transactions.put(id, t)
+	}
 	if t.status.ending() {
 		s.startCompletion(id)
 	}

@@ -19,8 +19,8 @@ func (s Summary) Open() bool { return s.State == "Ongoing" || strings.HasPrefix(
 // Summaries lists the transactional ids of the active shards, in no order.
 func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
-		list := make([]Summary, 0, len(sh.transactions))
-		for id, t := range sh.transactions {
+		list := make([]Summary, 0, sh.transactions.count())
+		for id, t := range sh.transactions.all() {
 			list = append(list, Summary{id, t.status.String(), t.producer.ID, t.startMs})
 		}
 		return list
@@ -36,11 +36,12 @@ type Census struct {
 // Censuses describes each active shard. It visits only the open transactions.
 func (s *Service) Censuses(done func([]Census)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Census {
-		c := Census{IDs: len(sh.transactions), Open: len(sh.open)}
+		c := Census{IDs: sh.transactions.count()}
 		nowMs := sh.rt.Now().UnixMilli()
-		for id := range sh.open {
-			if startMs := sh.transactions[id].startMs; startMs > 0 {
-				c.OldestMs = max(c.OldestMs, nowMs-startMs)
+		for _, t := range sh.transactions.open() {
+			c.Open++
+			if t.startMs > 0 {
+				c.OldestMs = max(c.OldestMs, nowMs-t.startMs)
 			}
 		}
 		return []Census{c}
