@@ -92,7 +92,7 @@ var Kinds = []Description{
 	},
 	{
 		Kind:    ReadsWaiting,
-		Summary: "Too many reads wait for a log directory, so further consumers get no records from it",
+		Summary: "Too many reads wait for a log directory, so further consumers get only its cached records",
 		Remedy:  "Check the disk and its load; the consumers resume by themselves",
 	},
 	{

@@ -22,8 +22,18 @@ func TestConsumersDoNotJoinAFullBacklogOfReads(t *testing.T) {
 	}
 	short, long := w.fetch(-1, time.Second, 1, part("t", 0)), w.fetch(-1, 3*time.Second, 1, part("t", 0))
 	w.fetch(2, 0, 0, part("t", 0)).check(t, 0, nil, 5000, bytes)
-	if _, err := p.FindOffset(OffsetQuery{CurrentLeaderEpoch: -1, Client: true}); !errors.Is(err, kerr.OffsetNotAvailable) {
-		t.Errorf("a search by time: %v", err)
+	byTime := OffsetQuery{CurrentLeaderEpoch: -1, Client: true}
+	if _, err := p.FindOffset(byTime); err != nil {
+		t.Errorf("a search by time beside a replay: %v", err)
+	}
+	for range stall.MaxSearches - stall.MaxReads {
+		meter.BeginRead()
+	}
+	if _, err := p.FindOffset(byTime); !errors.Is(err, kerr.OffsetNotAvailable) {
+		t.Errorf("a search by time behind too many others: %v", err)
+	}
+	for range stall.MaxSearches - stall.MaxReads {
+		meter.EndRead()
 	}
 	w.sim.RunFor(2 * time.Second)
 	short.check(t, 0, nil, 5000, 0)

@@ -44,7 +44,7 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	if err != nil {
 		return noOffset, err
 	}
-	if searchesFiles := q.Timestamp >= 0 || q.Timestamp == MaxTimestamp; searchesFiles && !log.AdmitsRead() {
+	if searchesFiles := q.Timestamp >= 0 || q.Timestamp == MaxTimestamp; searchesFiles && !log.AdmitsSearch() {
 		return noOffset, kerr.OffsetNotAvailable
 	}
 	visibleEnd := log.EndOffset()

@@ -279,6 +279,9 @@ func (v view) bytesBelow(offset int64) (bytes int64, err error) {
 // AdmitsRead reports whether a client may read the log's files, or too many reads wait for its directory already.
 func (l *Log) AdmitsRead() bool { return l.host.stalls.AdmitsRead() }
 
+// AdmitsSearch is AdmitsRead for a search by time.
+func (l *Log) AdmitsSearch() bool { return l.host.stalls.AdmitsSearch() }
+
 // AdmitsCachedRead is AdmitsRead for a read with env.ConsumerReadIfCached.
 func (l *Log) AdmitsCachedRead() bool { return l.host.stalls.AdmitsCachedRead() }
 

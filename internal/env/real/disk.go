@@ -23,6 +23,7 @@ type disk struct {
 	cachedReads, consumerReads, yieldingReads slots
 	// contendedAt is when an own read last had to share the disk with many consumers, or 0.
 	contendedAt atomic.Int64
+	kept        keptWrites
 }
 
 // unlimited is the disk of all other paths.

@@ -121,6 +121,7 @@ type sharedFile struct {
 	byClass [env.ConsumerReadIfCached + 1]osFile
 	// The position and the time of the latest write. The time is 0 before the first.
 	writtenFrom, writtenAt atomic.Int64
+	kept                   keptExtents
 }
 
 func (f *osFile) Size() (int64, error) {
@@ -133,6 +134,9 @@ func (f *osFile) Size() (int64, error) {
 }
 
 func (f *osFile) ReadAt(b []byte, at int64) (int, error) {
+	if f.readKept(b, at, int64(len(b))) {
+		return len(b), nil
+	}
 	permit, err := f.beginRead(at, int64(len(b)), blocking, nil)
 	if err != nil {
 		return 0, err
@@ -144,11 +148,18 @@ func (f *osFile) ReadAt(b []byte, at int64) (int, error) {
 func (f *osFile) WriteAt(b []byte, at int64) (int, error) {
 	defer f.disk.writes.take().release()
 	f.noteWrite(at)
-	return f.File.WriteAt(b, at)
+	n, err := f.File.WriteAt(b, at)
+	if err != nil {
+		f.forgetKept()
+		return n, err
+	}
+	f.keep(b, at)
+	return n, nil
 }
 
 func (f *osFile) Truncate(size int64) error {
 	defer f.disk.writes.take().release()
+	f.forgetKept()
 	return f.File.Truncate(size)
 }
 

@@ -129,8 +129,8 @@ func (d *disk) consumerPermit() readPermit {
 }
 
 // isFresh reports whether a position is among the bytes that have just been written. Their readers are
-// live consumers, even if the page cache does not vouch for the bytes: FUSE and NFS keep no partly
-// written page, and only Linux is asked at all.
+// live consumers, even if the page cache does not vouch for the bytes: FUSE keeps no partly written
+// page, and only Linux is asked at all.
 func (f *osFile) isFresh(at int64) bool {
 	return at >= f.writtenFrom.Load()-freshBytes && isWithin(f.writtenAt.Load(), freshFor)
 }

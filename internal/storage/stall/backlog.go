@@ -11,10 +11,11 @@ import (
 // gone. Clients that time out and reconnect would use up the node's connections and memory. So only a bounded number
 // of requests wait for one log directory, and the others get a response that makes the client ask again.
 const (
-	// MaxReads is the number of running reads at which a directory takes no more from clients, except
-	// reads of the page cache.
+	// MaxReads is the number of running reads at which a directory lets no more consumers queue.
 	MaxReads = 256
-	// MaxCachedReads is the same for those. They pile up only if opening a file or writing an index hangs too.
+	// MaxSearches is the same for searches by time. A replay can keep MaxReads running for hours.
+	MaxSearches = MaxReads * 3 / 2
+	// MaxCachedReads is the same for reads of the page cache. They pile up only if opening a file or writing an index hangs too.
 	MaxCachedReads = 2 * MaxReads
 	// MaxAppends is the same for appends. It applies only while one has been stuck for Hung.
 	MaxAppends = 1024
@@ -57,6 +58,9 @@ func (m *Meter) AdmitsRead() bool {
 	}
 	return false
 }
+
+// AdmitsSearch reports whether a client's search by time may begin.
+func (m *Meter) AdmitsSearch() bool { return m.AdmitsRead() || m.backlog.reads.Load() < MaxSearches }
 
 // AdmitsCachedRead reports whether a client's read of the page cache may begin.
 func (m *Meter) AdmitsCachedRead() bool { return m == nil || m.backlog.reads.Load() < MaxCachedReads }
