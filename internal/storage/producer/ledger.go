@@ -16,7 +16,9 @@ var ErrMemoryLimit = fmt.Errorf("the broker's producer state is at its memory li
 const (
 	// entryBytes is the memory for one producer in one partition: an Entry, its slot in the map,
 	// and its share of Ledger.producers.
-	entryBytes = 224
+	entryBytes = 144
+	// earlierBatchesBytes is the memory that a producer's second batch adds to that.
+	earlierBatchesBytes = 96
 	// orderWindowMs is how long after a producer's batch was refused its later batches may still be
 	// in flight.
 	orderWindowMs = 5000
@@ -87,6 +89,23 @@ func (l *Ledger) add(id int64, admitted bool) {
 		l.budget.AddStored(entryBytes)
 	}
 }
+
+// addEarlierBatches charges Entry.earlier. It cannot be refused, because the producer is known.
+func (l *Ledger) addEarlierBatches() {
+	if l != nil {
+		l.budget.AddStored(earlierBatchesBytes)
+	}
+}
+
+func (l *Ledger) removeEntry(e *Entry) {
+	l.remove(e.ID)
+	if l != nil && e.earlier != nil {
+		l.budget.Add(-earlierBatchesBytes)
+	}
+}
+
+// SnapshotBytes returns the memory that the producers in a snapshot file of a size are charged.
+func SnapshotBytes(fileBytes int64) int64 { return fileBytes / producerSnapshotEntry * entryBytes }
 
 func (l *Ledger) remove(id int64) {
 	if l == nil {
@@ -172,8 +191,8 @@ func (s *State) Release() {
 
 // uncharge returns the memory of all entries and verifications to the Ledger.
 func (s *State) uncharge() {
-	for id := range s.Entries {
-		s.Ledger.remove(id)
+	for _, e := range s.Entries {
+		s.Ledger.removeEntry(e)
 	}
 	for id := range s.verifying {
 		s.Ledger.remove(id)

@@ -41,7 +41,7 @@ func (s *State) EncodeSnapshot() []byte {
 	for _, e := range entries {
 		last := Batch{lastSequence: record.NoSequence, LastOffset: -1}
 		if e.BatchCount > 0 {
-			last = e.batches[e.BatchCount-1]
+			last = e.last
 		}
 		b = binary.BigEndian.AppendUint64(b, uint64(e.ID))
 		b = binary.BigEndian.AppendUint16(b, uint16(e.Epoch))
@@ -67,9 +67,6 @@ func (s *State) LoadSnapshot(b []byte, nowMs int64) error {
 	b = b[producerSnapshotHeader:]
 	if len(b) != count*producerSnapshotEntry {
 		return ErrBadSnapshot
-	}
-	for id := range s.Entries {
-		s.Ledger.remove(id)
 	}
 	s.Entries = make(map[int64]*Entry, count)
 	for ; len(b) > 0; b = b[producerSnapshotEntry:] {

@@ -38,15 +38,18 @@ func (b Batch) firstSequence() int32 {
 // FirstOffset returns the batch's base offset.
 func (b Batch) FirstOffset() int64 { return b.LastOffset - int64(b.offsetDelta) }
 
-// Entry is Kafka's ProducerStateEntry: the state of one producer.
+// Entry is Kafka's ProducerStateEntry: the state of one producer. It has 64 bytes.
 type Entry struct {
 	ID               int64
 	Epoch            int16
+	BatchCount       int8 // the number of valid batches in earlier and last
 	CoordinatorEpoch int32
 	lastTimestamp    int64
-	TxnStart         int64              // the first offset of the open transaction, or -1
-	BatchCount       int                // the number of valid elements in batches
-	batches          [batchesKept]Batch // oldest first
+	TxnStart         int64 // the first offset of the open transaction, or -1
+	last             Batch
+	// earlier is oldest first. It is nil until it is needed: many producers write one batch, and a
+	// snapshot keeps only one.
+	earlier *[batchesKept - 1]Batch
 }
 
 // LastSequence returns the producer's last sequence in its epoch, or record.NoSequence.
@@ -54,7 +57,7 @@ func (e *Entry) LastSequence() int32 {
 	if e.BatchCount == 0 {
 		return record.NoSequence
 	}
-	return e.batches[e.BatchCount-1].lastSequence
+	return e.last.lastSequence
 }
 
 // LastOffset returns the offset of the producer's last record in its epoch, or -1.
@@ -62,15 +65,21 @@ func (e *Entry) LastOffset() int64 {
 	if e.BatchCount == 0 {
 		return -1
 	}
-	return e.batches[e.BatchCount-1].LastOffset
+	return e.last.LastOffset
 }
 
 func (e *Entry) add(b Batch) {
 	if e.BatchCount == batchesKept {
-		copy(e.batches[:], e.batches[1:])
+		copy(e.earlier[:], e.earlier[1:])
 		e.BatchCount--
 	}
-	e.batches[e.BatchCount] = b
+	if e.BatchCount > 0 {
+		if e.earlier == nil {
+			e.earlier = new([batchesKept - 1]Batch)
+		}
+		e.earlier[e.BatchCount-1] = e.last
+	}
+	e.last = b
 	e.BatchCount++
 }
 
@@ -189,7 +198,11 @@ func (e *Entry) findDuplicate(b record.Batch) (Batch, bool) {
 		return Batch{}, false
 	}
 	first, last := b.BaseSequence(), b.LastSequence()
-	for _, remembered := range e.batches[:e.BatchCount] {
+	for i := range e.BatchCount {
+		remembered := e.last
+		if i < e.BatchCount-1 {
+			remembered = e.earlier[i]
+		}
 		if remembered.lastSequence == last && remembered.firstSequence() == first {
 			return remembered, true
 		}
@@ -234,6 +247,9 @@ func (s *State) Update(b record.Batch, marker *record.EndTxn) {
 		s.endTxn(e, b, *marker)
 	} else {
 		e.setEpoch(b.ProducerEpoch())
+		if e.BatchCount > 0 && e.earlier == nil {
+			s.Ledger.addEarlierBatches()
+		}
 		e.add(Batch{b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(), b.MaxTimestamp()})
 		if b.IsTransactional() && e.TxnStart < 0 {
 			e.TxnStart = b.BaseOffset()
@@ -296,7 +312,7 @@ func (s *State) Expire(nowMs int64) {
 	for id, e := range s.Entries {
 		if s.expired(e, nowMs) {
 			delete(s.Entries, id)
-			s.Ledger.remove(id)
+			s.Ledger.removeEntry(e)
 		}
 	}
 	s.Entries, s.peak = shrinkMap(s.Entries, peak)
