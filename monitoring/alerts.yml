@@ -161,11 +161,13 @@ groups:
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunsupportedsetting
 
       - alert: OttlaClientStateNearLimit
-        expr: ottla_client_state_bytes > 0.8 * ottla_client_state_limit_bytes
+        expr: >-
+          ottla_client_state_bytes > 0.8 * ottla_client_state_limit_bytes
+          or ottla_client_state_failover_bytes > 0.8 * ottla_client_state_failover_limit_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "State of {{ $labels.state }} on {{ $labels.instance }} is near the limit at which new clients are refused."
+          summary: "State of {{ $labels.state }} on {{ $labels.instance }} is near the limit at which new clients are refused, or would be after a failover."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaclientstatenearlimit
 
       - alert: OttlaLogReadErrors

@@ -2,14 +2,13 @@ package node
 
 import (
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
-// budgets limit the memory of the state that clients can make a broker keep; see docs/limits.md. If
-// a budget's setting is not given, its limit is the process's memory divided by the budget's
-// divisor, so a divisor of 5 means a fifth of the memory.
+// budgets limit the memory of the state that clients can make a broker keep; see docs/limits.md.
 type budgets struct {
-	producers, transactions, groups, fetchSessions, shareSessions *budget.Budget
+	*budget.Pool
 
 	// alarm also serves the memory limits of the server.
 	alarm *budget.Alarm
@@ -17,27 +16,40 @@ type budgets struct {
 
 func (n *Node) newBudgets() budgets {
 	alarm := budget.NewAlarm(n.env, n.conditions, condition.MemoryLimit)
-	newBudget := func(name, setting string, divisor int64) *budget.Budget {
-		limit := n.cfg.Long(setting)
-		if limit <= 0 {
-			limit = n.resources.Memory() / divisor
-		}
-		b := budget.NewBudget(n.env, name, setting, limit)
-		b.Alarm = alarm
-		return b
-	}
-	return budgets{
-		alarm:         alarm,
-		producers:     newBudget("producers", "ottla.producer.state.max.bytes", 5),
-		transactions:  newBudget("transactions", "ottla.transaction.state.max.bytes", 16),
-		groups:        newBudget("groups", "ottla.group.state.max.bytes", 8),
-		fetchSessions: newBudget("fetch_sessions", "ottla.fetch.session.max.bytes", 8),
-		shareSessions: newBudget("share_sessions", "ottla.share.session.max.bytes", 16),
+	b := budgets{budget.NewPool(n.env, n.resources.Memory(), alarm), alarm}
+	b.configure(n.cfg)
+	return b
+}
+
+func (b budgets) configure(cfg *config.Node) {
+	for k := range budget.KindCount {
+		b.Of(k).SetLimit(cfg.Long(k.Setting()))
 	}
 }
 
-// Budgets returns the memory budgets for client state, sorted by name.
-func (n *Node) Budgets() []*budget.Budget {
-	b := n.budgets
-	return []*budget.Budget{b.fetchSessions, b.groups, b.producers, b.shareSessions, b.transactions}
+// Budgets returns the memory budgets for client state.
+func (n *Node) Budgets() *budget.Pool { return n.budgets.Pool }
+
+// UsageAfterFailover estimates, for each kind, the client state after the failure of the one other broker
+// that is worst for it.
+func (n *Node) UsageAfterFailover() (after [budget.KindCount]budget.Usage) {
+	var partitions []budget.Partition
+	topics := n.image().Topics
+	for k := range budget.KindCount {
+		topic := topics.ByName(budget.CoordinatorTopics[k])
+		if topic == nil {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			if p != nil {
+				partitions = append(partitions, budget.Partition{Kind: k, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR})
+			}
+		}
+	}
+	usage := n.budgets.Usage()
+	usage.Apportion(partitions, n.cfg.NodeID)
+	for k := range budget.KindCount {
+		after[k] = usage.AfterWorstFailover(partitions, n.cfg.NodeID, k)
+	}
+	return after
 }

@@ -166,6 +166,7 @@ func (d *dynamicConfig) apply(
 	layers config.Layers, unresolved map[string]error,
 ) (closed []string, needsRetry bool, fault error) {
 	d.n.settings.reportNodeSettings(layers)
+	d.n.budgets.configure(layers.Effective())
 	wanted := layers.Listening()
 	slowTimer := d.n.env.AfterFunc(slowStoreThreshold, func() {
 		d.n.env.Logger().Warn("Loading the listeners' dynamic settings is slow; check the file system of their key and trust stores",

@@ -217,7 +217,7 @@ func (n *Node) openLogManager() error {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }
 	}
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
-	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.producers)
+	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.Of(budget.Producers))
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
 		if n.isLogDir(d.Path) {

@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
@@ -83,7 +84,7 @@ func (n *Node) wire() {
 
 func (n *Node) wireBroker() {
 	replicaConfig := replica.FromNode(n.cfg)
-	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.fetchSessions
+	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.Of(budget.FetchSessions)
 	replicaConfig.Conditions, replicaConfig.Balancer = n.conditions, usage.Throttling{Config: n.cfg}
 	replicaConfig.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
@@ -96,7 +97,7 @@ func (n *Node) wireBroker() {
 	n.repairs = n.newRepairs()
 	n.coordinators = new(coordhost.Host)
 	groupConfig := group.NewConfig(n.cfg)
-	groupConfig.Budget = n.budgets.groups
+	groupConfig.Budget = n.budgets.Of(budget.Groups)
 	n.groups = group.NewService(n.env, groupConfig, group.Deps{
 		Topics: coordhost.Topics(func() *image.Image { return n.replicas.Image() }), Logs: coordhost.Logs(n.replicas),
 		Host: n.coordinators,
@@ -121,8 +122,9 @@ func (n *Node) wireBroker() {
 		CaughtUp: func() { n.settings.dynamic.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
 		OnFault:  n.onFault, Conditions: n.conditions,
 
-		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions,
-		GroupBudget: n.budgets.groups, ShareSessionBudget: n.budgets.shareSessions,
+		ProducerBudget: n.budgets.Of(budget.Producers), TransactionBudget: n.budgets.Of(budget.Transactions),
+		GroupBudget: n.budgets.Of(budget.Groups), ShareSessionBudget: n.budgets.Of(budget.ShareSessions),
+		ClientState: n.budgets.Pool,
 	})
 	n.reporter = n.newReporter(fetchers)
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -192,12 +191,8 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 		env: e, cfg: cfg, logs: logs,
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
-	sessionPartitions := sessioncache.MaxPartitions
-	if cfg.SessionBudget != nil { // the budget grows with the machine's memory
-		sessionPartitions = max(sessionPartitions, int(min(cfg.SessionBudget.Limit/4096, math.MaxInt32)))
-	}
 	m.Sessions = &Sessions{sessioncache.New[*session](e, sessioncache.Limits{
-		Sessions: cfg.SessionSlots, Partitions: sessionPartitions, Memory: cfg.SessionBudget, EvictionAge: cfg.SessionEviction,
+		Sessions: cfg.SessionSlots, Partitions: sessioncache.MaxPartitions, Memory: cfg.SessionBudget, EvictionAge: cfg.SessionEviction,
 	})}
 	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)

@@ -329,8 +329,7 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 func TestShareSessionsAreBoundedInBytes(t *testing.T) {
 	const limit = 1 << 20
 	playShared(t, 100, func(r shareRun) {
-		budgets := r.leading().node.Budgets()
-		sessions := budgets[slices.IndexFunc(budgets, func(b *budget.Budget) bool { return b.Name == "share_sessions" })]
+		sessions := r.leading().node.Budgets().Of(budget.ShareSessions)
 		name := func(c *shareClient, from, partitions int32) int16 {
 			topic := protocol.ShareFetchRequestFetchTopic{TopicId: uuid.UUID{9}}
 			for i := range partitions {

@@ -79,7 +79,7 @@ func TestMemoryOfFetchSessions(t *testing.T) {
 }
 
 func TestMemoryOfProducerState(t *testing.T) {
-	n, producers := startBounded(t, "ottla.producer.state.max.bytes", 60, 155_640)
+	n, producers := startBounded(t, "ottla.producer.state.max.bytes", 90, 155_640)
 	n.create("wide", 100)
 	is(t, "first write of a producer", n.produce("normal", 0, batch(1, producer(1, 0, 0))).ErrorCode, 0)
 	p, req := n.dial(), produceRequest(1, "wide", 0, nil)
@@ -104,7 +104,8 @@ func TestMemoryOfProducerState(t *testing.T) {
 	began := time.Now()
 	n.restart("ottla.producer.state.max.bytes=10000")
 	t.Logf("restart: %v", time.Since(began))
-	is(t, "state loaded above the limit", n.used("producers"), used)
+	const earlierBatchesBytes = 96 // of the one producer that has written twice; a snapshot has only its last batch
+	is(t, "state loaded above the limit", n.used("producers"), used-earlierBatchesBytes)
 	is(t, "offset of a retried batch", n.produce("normal", 0, batch(1, producer(1, 0, 1))).BaseOffset, 1)
 	is(t, "an established producer after the restart", n.produce("wide", 1, batch(1, producer(1, 0, 0))).ErrorCode, 0)
 	is(t, "a new producer", n.produce("normal", 0, batch(1, producer(2, 0, 0))).ErrorCode, kerr.NotEnoughReplicas.Code)

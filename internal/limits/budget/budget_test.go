@@ -17,7 +17,8 @@ func room(b *Budget) (bytes [3]int64) {
 }
 
 func TestRoomByStanding(t *testing.T) {
-	b := &Budget{Limit: 800}
+	b := new(Budget)
+	b.SetLimit(800)
 	for _, step := range []struct {
 		what string
 		do   func()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 // settings reports the settings that have no effect.
@@ -43,9 +44,15 @@ func (c *collector) clientState(e *exposition) {
 	used := e.family(gauge, "ottla_client_state_bytes", "Estimated memory of a kind of client state.", "state")
 	limit := e.family(gauge, "ottla_client_state_limit_bytes", "The size from which new state of that kind is refused.", "state")
 	refused := e.family(counter, "ottla_client_state_refused_total", "Refusals at that limit."+others, "state", "principal", "client_id", "address")
-	for _, b := range c.n.Budgets() {
+	failoverUsed := e.family(gauge, "ottla_client_state_failover_bytes", "Estimated memory of that kind after the worst failure of one other broker.", "state")
+	failoverLimit := e.family(gauge, "ottla_client_state_failover_limit_bytes", "Its limit after that failure.", "state")
+	afterFailover := c.n.UsageAfterFailover()
+	for k := range budget.KindCount {
+		b := c.n.Budgets().Of(k)
 		used(float64(b.Used()), b.Name)
-		limit(float64(b.Limit), b.Name)
+		limit(float64(b.Limit()), b.Name)
+		failoverUsed(float64(afterFailover[k].Used[k]), b.Name)
+		failoverLimit(float64(afterFailover[k].Limit(k)), b.Name)
 		for client, n := range b.Refused.Counts() {
 			refused(float64(n), b.Name, client.Principal, client.ID, client.Address)
 		}

@@ -113,6 +113,14 @@ func (c *Cache[S]) Remove(id int32) {
 	}
 }
 
+// maxPartitions grows with the memory budget.
+func (c *Cache[S]) maxPartitions() int {
+	if c.limits.Memory == nil {
+		return c.limits.Partitions
+	}
+	return max(c.limits.Partitions, int(min(c.limits.Memory.Limit()/4096, math.MaxInt32)))
+}
+
 // Need describes a new session.
 type Need struct {
 	IsFollower bool
@@ -133,8 +141,8 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, memory, bytes := c.env.Monotonic(), c.limits.Memory, need.Bytes
-	tooLarge := need.Partitions > c.limits.Partitions || memory != nil && need.Bytes > memory.Limit
-	for len(c.sessions) >= c.limits.Sessions || c.partitionCount()+need.Partitions > c.limits.Partitions || !memory.Fits(budget.New, bytes) {
+	tooLarge := need.Partitions > c.maxPartitions() || memory != nil && need.Bytes > memory.Limit()
+	for len(c.sessions) >= c.limits.Sessions || c.partitionCount()+need.Partitions > c.maxPartitions() || !memory.Fits(budget.New, bytes) {
 		old := c.evictionCandidate(need.IsFollower, int32(need.Partitions), now)
 		if tooLarge || old == nil {
 			if !memory.Fits(budget.New, bytes) {
@@ -170,7 +178,7 @@ func (c *Cache[S]) Resize(s S, partitions int, bytesBefore int64) (fits bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.partitionCount() <= c.limits.Partitions
+	return c.partitionCount() <= c.maxPartitions()
 }
 
 // partitionCount counts the partitions of all sessions. The caller holds mu.

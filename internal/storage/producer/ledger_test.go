@@ -9,8 +9,28 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
+func budgetOf(entries int64) *budget.Budget {
+	b := new(budget.Budget)
+	b.SetLimit(entries * entryBytes)
+	return b
+}
+
+func TestEarlierBatchesAreChargedFromTheSecondOn(t *testing.T) {
+	p, _ := twoLogs()
+	for sequence := range int32(2 * batchesKept) {
+		err := admitAndWrite(p, 1, sequence, AppendOptions{}, 1)
+		if used := p.Ledger.budget.Used(); err != nil || used != entryBytes+min(int64(sequence), 1)*earlierBatchesBytes {
+			t.Errorf("after batch %d, %d bytes are charged: %v", sequence, used, err)
+		}
+	}
+	p.Expire(2 * time.Hour.Milliseconds())
+	if used := p.Ledger.budget.Used(); used != 0 {
+		t.Errorf("%d bytes are charged after the producer has expired", used)
+	}
+}
+
 func TestLedger(t *testing.T) {
-	b := &budget.Budget{Limit: 2 * entryBytes}
+	b := budgetOf(2)
 	p := NewState(time.Second)
 	p.Ledger = NewLedger(b)
 	write := func(id int64, sequence int32, nowMs int64) error {
@@ -48,7 +68,7 @@ func TestLedger(t *testing.T) {
 // twoLogs returns the producer states of two logs of one broker, with space for eight new entries.
 func twoLogs() (a, b *State) {
 	a, b = NewState(time.Hour), NewState(time.Hour)
-	a.Ledger = NewLedger(&budget.Budget{Limit: 8 * entryBytes})
+	a.Ledger = NewLedger(budgetOf(8))
 	b.Ledger = a.Ledger
 	return a, b
 }
@@ -84,7 +104,7 @@ func TestRefusalsHoldBackOnlyProducersThatMayHaveBeenRefused(t *testing.T) {
 	expect("the second batch of the refused producer, which is known by now", b, 100, 1, ErrMemoryLimit)
 	expect("its first batch", b, 100, 0, nil)
 	expect("a known producer above its share", b, 1, 0, ErrMemoryLimit)
-	a.Ledger.budget.Limit *= 2
+	a.Ledger.budget.SetLimit(16 * entryBytes)
 	expect("its second batch", b, 1, 1, ErrMemoryLimit)
 }
 
