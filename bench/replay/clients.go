@@ -81,24 +81,31 @@ type replay struct {
 	polling  sync.WaitGroup
 }
 
-// startReplay spreads the consumers evenly over the old topic, so that each reads other records.
+// startReplay spreads the consumers evenly over the old topic. Each stops where the next has begun, whose
+// records are in the page cache.
 func (r *run) startReplay(ctx context.Context, consumers int) (*replay, error) {
 	p := new(replay)
 	records := int64(*oldMB) * 1e6 / oldRecordBytes
 	for i := range int64(consumers) {
-		start := kgo.NewOffset().At(i / oldPartitions * records / int64(consumers))
+		share := records / int64(consumers)
+		from := i / oldPartitions * share
 		client, err := r.cluster.Client(kgo.SeedBrokers(r.cluster.Brokers[1].Addr), kgo.Dialer(p.dialer(r.client)), kgo.DialTLSConfig(nil),
 			kgo.RequestTimeoutOverhead(2*time.Minute), kgo.FetchMaxWait(500*time.Millisecond),
-			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{oldTopic: {int32(i % oldPartitions): start}}))
+			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{oldTopic: {int32(i % oldPartitions): kgo.NewOffset().At(from)}}))
 		if err != nil {
 			p.stop()
 			return nil, err
 		}
 		p.clients = append(p.clients, client)
 		p.polling.Go(func() {
-			for closed := false; !closed; {
-				closed = client.PollFetches(ctx).IsClientClosed()
+			for left := share; left > 0; {
+				fetches := client.PollFetches(ctx)
+				if fetches.IsClientClosed() {
+					return
+				}
+				left -= int64(fetches.NumRecords())
 			}
+			client.PauseFetchTopics(oldTopic)
 		})
 	}
 	return p, nil
