@@ -172,7 +172,7 @@ cli/command, storage, security/sasl < cli/admin;
 cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;
-cli/admin < cli/safestop < cli/serve;
+cli/admin, limits/budget < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin, cli/progress, env/real, mirror/cutover, mirror/source, rpc, security < cli/mirror < cli;

@@ -76,6 +76,8 @@ type Deps struct {
 	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
 	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
+	// ClientState, which may be nil, is the pool of those budgets.
+	ClientState *budget.Pool
 }
 
 // Broker is the broker role of a node, and its handlers are Kafka's KafkaApis. Unless a comment
@@ -108,6 +110,7 @@ type Broker struct {
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms
 	producerBudget           *budget.Budget
+	clientState              *budget.Pool
 	produceOrders            [striped.Max]produceOrder // by connection id
 	produceCalls, fetchCalls sync.Pool                 // of *produceCall and *fetchCall
 }
@@ -120,7 +123,7 @@ func New(d Deps) *Broker {
 	b := &Broker{
 		env: d.Env, cfg: d.Config, id: d.Config.NodeID, clusterID: d.ClusterID, onFault: d.OnFault,
 		replicas: d.Replicas, replicaPublisher: d.ReplicaPublisher, coordinators: d.Coordinators, groups: d.Groups,
-		controller: d.Controller, producerBudget: d.ProducerBudget, mistakes: newMistakes(d.Env),
+		controller: d.Controller, producerBudget: d.ProducerBudget, clientState: d.ClientState, mistakes: newMistakes(d.Env),
 
 		fetchMaxBytes:  d.Config.Int("fetch.max.bytes"),
 		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,

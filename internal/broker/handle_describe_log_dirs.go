@@ -2,7 +2,9 @@ package broker
 
 import (
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -42,6 +44,10 @@ func (b *Broker) DescribeLogDirs(
 			}
 		}
 		resp.Results = append(resp.Results, r)
+	}
+	if b.clientState != nil && len(resp.Results) > 0 && c.APIVersion >= firstTaggedVersion && c.IsFromOttla() {
+		first := &resp.Results[0]
+		first.UnknownTags = append(first.UnknownTags, wire.Tag{Number: budget.UsageTag, Value: b.clientState.Usage().Encode()})
 	}
 	respond(resp)
 }

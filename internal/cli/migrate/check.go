@@ -48,6 +48,7 @@ With ACLs, the user needs Describe and DescribeConfigs on the cluster and on all
 	admin.Flags(cmd)
 	cmd.Flags().String("config", "", "the node's configuration, a `file` of properties")
 	cmd.Flags().StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
+	cmd.Flags().Int32("memory-mib", 0, "the `MiB` of memory that Ottla will have (default: what this command has)")
 	return cmd
 }
 
@@ -59,6 +60,7 @@ type checker struct {
 	storedClusterID string         // empty if the directories were not read
 	stored          *format.Stored // nil if the node's metadata log was not read
 	brokers         []int32        // unfenced
+	memory          int64          // the bytes that Ottla will have
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
@@ -66,7 +68,14 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if command.IsUsage(err) {
 		return err
 	}
-	c := &checker{cfg: cfg}
+	c := &checker{cfg: cfg, memory: serve.Memory()}
+	if command.Given(cmd, "memory-mib") {
+		mib, _ := cmd.Flags().GetInt32("memory-mib")
+		if mib <= 0 {
+			return command.Usage("--memory-mib needs a positive number")
+		}
+		c.memory = int64(mib) << 20
+	}
 	if c.refuse(err); err == nil {
 		c.checkFile()
 		c.checkSocketBuffers(os.DirFS("/proc/sys"))

@@ -49,6 +49,7 @@ func (c *checker) checkTopics(ctx context.Context) error {
 		}
 	}
 	c.reportTopics(found)
+	c.checkClientState(partitions)
 	return nil
 }
 

@@ -26,10 +26,10 @@ func New(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop --id N [flags]",
 		Short: "Check that the quorum and the partitions stay writable without a node",
-		Long: `Exit with 0 if, without the node, a majority of the voters is caught up and each of the node's partitions has
-min.insync.replicas replicas in sync. Otherwise name what blocks, and exit with 1. A voter or a replica counts only if
-its node responds during the check, and a replica only if its disk is not full. The command changes nothing, and works on
-Kafka too.
+		Long: `Exit with 0 if, without the node, a majority of the voters is caught up, each of the node's partitions has
+min.insync.replicas replicas in sync, and the other brokers have memory for its groups and transactional ids. Otherwise
+name what blocks, and exit with 1. A voter or a replica counts only if its node responds during the check, and a replica
+only if its disk is not full. The command changes nothing, and works on Kafka too.
 
 It needs Describe on the cluster, and Describe and DescribeConfigs on every topic of the node.`,
 		Example: `  ottla cluster safe-to-stop --bootstrap-server kafka-1:9092 --id 2

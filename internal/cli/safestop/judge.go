@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -18,8 +19,9 @@ type observation struct {
 	voters     []voter
 	partitions []partition
 	// silent says why a broker that is not fenced has not listed its logs.
-	silent   map[int32]error
-	fullDirs map[int32][]string // by broker
+	silent      map[int32]error
+	fullDirs    map[int32][]string     // by broker
+	clientState map[int32]budget.Usage // by broker
 }
 
 type voter struct {
@@ -83,6 +85,7 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 	for _, problem := range slices.Sorted(maps.Keys(blocked)) {
 		v.blockers = append(v.blockers, fmt.Sprintf("%s: %s.", list(blocked[problem]), problem))
 	}
+	v.blockers = append(v.blockers, stateProblems(o, node, ignores)...)
 	for _, id := range slices.Sorted(maps.Keys(o.silent)) {
 		if id == node {
 			v.blockers = append(v.blockers, fmt.Sprintf("Broker %d is not fenced, but does not list its logs (%v).", id, o.silent[id]))

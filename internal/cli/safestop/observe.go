@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -33,9 +34,10 @@ type broker struct {
 	id     int32
 	client *kgo.Client
 	// logs has the logs in its online directories, and says for each whether that has space for writes.
-	logs     map[storage.TopicPartition]bool
-	fullDirs []string
-	err      error // why it has not listed them
+	logs        map[storage.TopicPartition]bool
+	fullDirs    []string
+	clientState *budget.Usage // nil unless the broker reports it
+	err         error         // why it has not listed them
 }
 
 // request sends one request, without retries: a broker that needs one is in doubt.
@@ -80,13 +82,16 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 		defer b.client.Close()
 		brokers = append(brokers, b)
 	}
-	o := &observation{silent: map[int32]error{}, fullDirs: map[int32][]string{}}
+	o := &observation{silent: map[int32]error{}, fullDirs: map[int32][]string{}, clientState: map[int32]budget.Usage{}}
 	if brokers, err = listLogs(ctx, brokers, o.silent); err != nil {
 		return verdict{}, err
 	}
 	for _, b := range brokers {
 		if len(b.fullDirs) > 0 {
 			o.fullDirs[b.id] = b.fullDirs
+		}
+		if b.clientState != nil {
+			o.clientState[b.id] = *b.clientState
 		}
 	}
 
@@ -164,6 +169,12 @@ func (b *broker) listLogs(ctx context.Context) error {
 	resp := answer.(*kmsg.DescribeLogDirsResponse)
 	b.logs = map[storage.TopicPartition]bool{}
 	for _, dir := range resp.Dirs {
+		dir.UnknownTags.Each(func(tag uint32, data []byte) {
+			if tag == budget.UsageTag {
+				b.clientState = new(budget.Usage)
+				*b.clientState, err = budget.DecodeUsage(data)
+			}
+		})
 		full := isFull(&dir)
 		if full {
 			b.fullDirs = append(b.fullDirs, dir.Dir)
@@ -176,7 +187,7 @@ func (b *broker) listLogs(ctx context.Context) error {
 			}
 		}
 	}
-	return responseError("describe the log directories", resp.ErrorCode)
+	return errors.Join(err, responseError("describe the log directories", resp.ErrorCode))
 }
 
 // minUsableBytes is the free space below which a directory counts as full even if its broker does not

@@ -19,14 +19,28 @@ const heapPercent = 75
 // adoptResources finds out what the process may use. It sets Go's memory limit from that of the
 // container, unless GOMEMLIMIT is set.
 func adoptResources(log *slog.Logger) server.Resources {
-	memory := debug.SetMemoryLimit(-1)
+	memory, container := memoryLimits()
+	if container > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		heap := container / 100 * heapPercent
+		debug.SetMemoryLimit(heap)
+		log.Info("Set the Go memory limit from the container's", "containerBytes", container, "limitBytes", heap)
+	}
+	return server.Resources{MemoryBytes: memory, OpenFiles: real.OpenFileLimit()}
+}
+
+// Memory returns the bytes from which a node in this process would derive its limits.
+func Memory() int64 {
+	memory, _ := memoryLimits()
+	return server.Resources{MemoryBytes: memory}.Memory()
+}
+
+// memoryLimits returns the smallest of Go's limit, the container's and the machine's memory, or 0 if none is
+// known. container is 0 unless its limit is below Go's.
+func memoryLimits() (memory, container int64) {
+	memory = debug.SetMemoryLimit(-1)
 	if limit, err := memlimit.FromCgroup(); err == nil && limit > 0 && limit < uint64(memory) {
-		memory = int64(limit)
-		if os.Getenv("GOMEMLIMIT") == "" {
-			heap := memory / 100 * heapPercent
-			debug.SetMemoryLimit(heap)
-			log.Info("Set the Go memory limit from the container's", "containerBytes", memory, "limitBytes", heap)
-		}
+		container = int64(limit)
+		memory = container
 	}
 	if physical, err := memlimit.FromSystem(); err == nil {
 		memory = min(memory, int64(physical))
@@ -34,5 +48,5 @@ func adoptResources(log *slog.Logger) server.Resources {
 	if memory == math.MaxInt64 {
 		memory = 0
 	}
-	return server.Resources{MemoryBytes: memory, OpenFiles: real.OpenFileLimit()}
+	return memory, container
 }

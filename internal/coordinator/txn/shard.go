@@ -44,18 +44,12 @@ func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
 	if err := k.Decode(fields, 0); err != nil {
 		return err
 	}
-	if value == nil {
-		s.transactions.remove(k.TransactionalId)
-		return nil
-	}
-	t, err := decodeTransaction(value)
-	if errors.Is(err, wire.ErrUnsupportedVersion) { // the id's older state could abort a transaction that has committed
+	err = s.transactions.replay(k.TransactionalId, value)
+	if errors.Is(err, wire.ErrUnsupportedVersion) {
 		s.rt.Logger().Warn("Forgot a transactional id whose state a later release has written; its producer must start again, "+
 			"and ottla transactions find-hanging shows what it has left open", "transactionalId", k.TransactionalId, "error", err)
-		s.transactions.remove(k.TransactionalId)
 		return nil
 	}
-	s.transactions.put(k.TransactionalId, t)
 	return err
 }
 

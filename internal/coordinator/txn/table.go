@@ -63,6 +63,21 @@ func (b *table) put(id string, t transaction) {
 	}
 }
 
+// replay applies the value of a record, which is nil for a tombstone.
+func (b *table) replay(id string, value []byte) error {
+	if value == nil {
+		b.remove(id)
+		return nil
+	}
+	t, err := decodeTransaction(value)
+	if err != nil {
+		b.remove(id) // its older state could abort a transaction that has committed
+		return err
+	}
+	b.put(id, t)
+	return nil
+}
+
 func (b *table) remove(id string) {
 	if old, ok := b.find(id); ok {
 		b.bytes -= sizeOf(id, old)

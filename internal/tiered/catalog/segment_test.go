@@ -3,16 +3,16 @@ package catalog
 import (
 	"bytes"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
-	"unsafe"
 
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 func TestASegmentKeepsItsEpochsAndCustomMetadata(t *testing.T) {
-	if size := unsafe.Sizeof(Segment{}); size > 96 {
+	if size := reflect.TypeFor[Segment]().Size(); size > 96 {
 		t.Errorf("a segment has %d bytes", size)
 	}
 	const base = 1 << 40
