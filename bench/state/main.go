@@ -17,7 +17,7 @@ import (
 var (
 	stepNames = flag.String("steps", "cpu,node,cluster", "what to measure")
 	writes    = flag.Bool("write", false, "commit a transaction with each id, which also leaves producer state behind")
-	warmUp    = flag.Duration("warm-up", 20*time.Second, "how long each load of the step cpu runs before it is measured")
+	warmUp    = flag.Duration("warm-up", 20*time.Second, "how long each load of the step cpu runs on Kafka before it is measured; Ottla gets one turn")
 	window    = flag.Duration("window", 2*time.Second, "how long each of its five turns lasts")
 )
 
@@ -124,7 +124,7 @@ func (r *run) cpu(ctx context.Context) error {
 		for turn := range 6 {
 			r.out.Turn()
 			d := *window
-			if turn == 0 {
+			if turn == 0 && r.Kind.Name == "Kafka" {
 				d = *warmUp
 			}
 			micros, err := r.cpuPerRequest(d, func(w *worker, i int) error { return load.request(w, i%groups) })
