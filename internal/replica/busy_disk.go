@@ -14,7 +14,7 @@ import (
 // goes on as if the partition had no new records.
 func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
 	err := p.fetchOnce(f, part, maxBytes, minOne, firstRead, r)
-	if err != nil || !r.IsDeferred {
+	if err != nil || !r.IsDeferred || r.Records.Len > 0 { // the remote tier may have served it
 		return err
 	}
 	log := p.Log()
