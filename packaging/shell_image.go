@@ -52,10 +52,11 @@ func shellEntries() []entry {
 		{name: "usr/bin/sh", target: "bash"},
 		{name: "usr/bin/nc", target: "nc.traditional"}, // BusyBox's has no -z
 		{name: "opt/bitnami/kafka/bin", target: "../../kafka/bin"},
+		{name: "opt/kafka/", mode: 0o775, uid: imageUID}, // before its members, which would make it root's
 		{name: "opt/kafka/custom-config/"},
 		{name: "etc/nsswitch.conf", data: []byte("hosts: files dns\n")},
 	}
-	for _, dir := range []string{"etc/kafka/", "etc/confluent/docker/", "opt/kafka/", "bitnami/kafka/", "bitnami/kafka/data/"} {
+	for _, dir := range []string{"etc/kafka/", "etc/confluent/docker/", "bitnami/kafka/", "bitnami/kafka/data/"} {
 		entries = append(entries, entry{name: dir, mode: 0o775, uid: imageUID})
 	}
 	for name := range strings.FieldsSeq(applets) {

@@ -67,7 +67,7 @@ func TestShellImageHasOtherImagesPaths(t *testing.T) {
 	c := newShellContainer(t)
 	c.run(shell("touch", "/opt/kafka/testcontainers_start.sh")...)
 	c.run(shell("touch", "/bitnami/kafka/data/file")...) // a new volume gets the owner of its directory
-	contains(t, c.run(shell("bin/kafka-topics.sh", "--version")...), "Ottla")
+	contains(t, c.run(shell("bin/kafka-topics.sh", "--version")...), "4.4.0")
 }
 
 func TestComposeFilesOfOtherImages(t *testing.T) {
