@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
@@ -51,4 +53,22 @@ func (m metrics) await(series string, want float64) {
 		}
 		return nil
 	})
+}
+
+func TestFailuresAndWaitsAreCounted(t *testing.T) {
+	t.Parallel()
+	m := newMetrics(t)
+	n := start(t, "PLAINTEXT", m.setting())
+	tool(t, "topics", "--bootstrap-server", n.Bootstrap, "--create", "--topic", "small", "--partitions", "2", "--config", "max.message.bytes=200")
+	producer := connect(t, n.addr, kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 3 {
+		if producer.ProduceSync(bounded(t), &kgo.Record{Topic: "small", Value: make([]byte, 300)}).FirstErr() == nil {
+			t.Fatal("the topic took a large record")
+		}
+	}
+	m.await(`kafka_network_requestmetrics_errors_total{request="Produce",error="MESSAGE_TOO_LARGE"}`, 3)
+	connect(t, n.addr, kgo.ConsumeTopics("small"), kgo.FetchMaxWait(time.Minute))
+	m.await(`kafka_server_delayedoperationpurgatory_numdelayedoperations{delayedOperation="Fetch"}`, 1)
+	m.await(`kafka_server_delayedoperationpurgatory_purgatorysize{delayedOperation="Fetch"}`, 2)
+	m.await(`kafka_server_delayedoperationpurgatory_numdelayedoperations{delayedOperation="Produce"}`, 0)
 }

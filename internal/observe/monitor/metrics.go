@@ -74,7 +74,7 @@ func (c *collector) quorum(e *exposition) {
 	e.gauge("kafka_server_raftmetrics_current_vote", "The candidate that this node voted for in the epoch, or -1.", float64(q.Voted()))
 	e.gauge("kafka_server_brokermetadatametrics_last_applied_record_offset", "The offset of the metadata that this node has loaded.", float64(c.n.Image().Provenance.Offset))
 	if lag, ok := c.metadataLagMs(); ok {
-		e.gauge("kafka_server_brokermetadatametrics_last_applied_record_lag_ms", "The age of that metadata. An idle controller writes a record every 500 ms.", lag)
+		e.gauge("kafka_server_brokermetadatametrics_last_applied_record_lag_ms", "The age of the last metadata record that this node has loaded. An idle controller writes a record every 500 ms.", lag)
 	}
 	commits := q.CommitLatency.Summarize(c.n.Env().Monotonic(), 1)
 	if commits.Count > 0 {

@@ -13,9 +13,9 @@ import (
 var phaseMetrics = [server.Phases]struct{ name, help string }{
 	server.Total:         {"totaltimems", "Milliseconds from a request's arrival until its response is written. Quantiles are those of the last one to two minutes."},
 	server.Local:         {"localtimems", "The part of the total time in which the request is decoded and handled."},
-	server.Remote:        {"remotetimems", "The part in which it waits for replicas, records, a coordinator or the controller."},
-	server.ResponseQueue: {"responsequeuetimems", "The part in which the response waits for earlier ones on its connection."},
-	server.ResponseSend:  {"responsesendtimems", "The part in which the response is written to the socket."},
+	server.Remote:        {"remotetimems", "The part of the total time in which the request waits for replicas, records, a coordinator or the controller."},
+	server.ResponseQueue: {"responsequeuetimems", "The part of the total time in which the response waits for earlier ones on its connection."},
+	server.ResponseSend:  {"responsesendtimems", "The part of the total time in which the response is written to the socket."},
 }
 
 func (c *collector) requests(e *exposition) {
@@ -42,7 +42,7 @@ func (c *collector) requests(e *exposition) {
 func (c *collector) quotas(e *exposition) {
 	report := func(kind quota.Kind, prefix, name, help string) {
 		rate := e.family(gauge, prefix+name, help+", over the quota window. Groups after the first 200 count as other.", "user", "client_id")
-		throttle := e.family(gauge, prefix+"throttle_time", "Their mean throttle time in that window, in milliseconds, or 0.", "user", "client_id")
+		throttle := e.family(gauge, prefix+"throttle_time", "The mean throttle time of the clients that share a quota, in milliseconds over the quota window, or 0.", "user", "client_id")
 		for _, u := range c.n.Server().Quotas().Usages(kind) {
 			rate(u.Rate, u.User, u.ClientID)
 			throttle(millis(u.Throttle), u.User, u.ClientID)
@@ -57,7 +57,7 @@ func (c *collector) quotas(e *exposition) {
 func (c *collector) waiting(e *exposition) {
 	const prefix = "kafka_server_delayedoperationpurgatory_"
 	requests := e.family(gauge, prefix+"numdelayedoperations", "Produce, Fetch and DeleteRecords requests that wait.", "delayedOperation")
-	partitions := e.family(gauge, prefix+"purgatorysize", "The partitions that they wait for, once for each request.", "delayedOperation")
+	partitions := e.family(gauge, prefix+"purgatorysize", "The partitions that requests wait for, once for each request.", "delayedOperation")
 	report := func(operation string, p replica.Parked) {
 		requests(float64(p.Requests), operation)
 		partitions(float64(p.Partitions), operation)
