@@ -49,7 +49,8 @@ func startStrimziIssuer(t *testing.T) *strimziIssuer {
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	i.options = fmt.Sprintf(` unsecuredLoginStringClaim_sub="unused" oauth.jwks.endpoint.uri=%q oauth.valid.issuer.uri="https://issuer"`+
-		` oauth.ssl.truststore.location=%q oauth.ssl.truststore.type="PEM"`, server.URL, p.trust)
+		` oauth.ssl.truststore.location=%q oauth.ssl.truststore.type="PEM"`, server.URL,
+		file(t, strings.TrimSpace(string(p.authority.PEM)))) // Strimzi's library fails at an empty line
 	return i
 }
 

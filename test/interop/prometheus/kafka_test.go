@@ -3,6 +3,7 @@
 package prometheus
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -141,12 +142,14 @@ func produceRequest(topic string, bytes int) *kmsg.ProduceRequest {
 	return req
 }
 
-// produce writes one record. The client library takes acks and the timeout from its own options.
-func (m *measured) produce(topic string, acks int16, bytes int, timeoutMs time.Duration) error {
+// produce writes one record. The client library takes acks from its own options.
+func (m *measured) produce(topic string, acks int16, bytes int, timeoutMs int32) error {
 	required := map[int16]kgo.Acks{-1: kgo.AllISRAcks(), 0: kgo.NoAck(), 1: kgo.LeaderAck()}[acks]
-	client := m.newClient("load", kgo.RequiredAcks(required), kgo.DisableIdempotentWrite(), kgo.ProduceRequestTimeout(timeoutMs*time.Millisecond))
+	client := m.newClient("load", kgo.RequiredAcks(required), kgo.DisableIdempotentWrite())
 	defer client.Close()
-	resp, err := produceRequest(topic, bytes).RequestWith(m.t.Context(), client.SeedBrokers()[0])
+	req := produceRequest(topic, bytes)
+	req.TimeoutMillis = timeoutMs
+	resp, err := req.RequestWith(m.t.Context(), client.SeedBrokers()[0])
 	if err == nil && acks != 0 && resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		return fmt.Errorf("error code %d", resp.Topics[0].Partitions[0].ErrorCode)
 	}
@@ -214,7 +217,7 @@ func (m *measured) counters() (added, times samples) {
 	var after samples
 	shop.Eventually(m.t, func() error { // a request counts after its response has been sent
 		if after = m.scrape(); after[requestMetrics+"totaltimems_count ListOffsets"] == 0 {
-			return fmt.Errorf("ListOffsets is not counted")
+			return errors.New("ListOffsets is not counted")
 		}
 		return nil
 	})
