@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -76,7 +77,7 @@ func (t *requestTimes) countErrors(resp protocol.Response, version int16) {
 // write with acks=0, whose response is never sent.
 func (x *call) CountErrors(resp protocol.Response) { x.api.times.countErrors(resp, x.ctx.APIVersion) }
 
-// classifyFetch makes a Fetch also count as FetchConsumer or FetchFollower.
+// classifyFetch makes a Fetch count as FetchConsumer or FetchFollower. Requests adds those up.
 func (conn *connection) classifyFetch(x exchange) {
 	req, ok := x.request().(*protocol.FetchRequest)
 	switch {
@@ -118,10 +119,7 @@ func (x *call) observe(now time.Duration) {
 		Total: now - x.began, Local: x.at.handled - x.began, Remote: x.at.responded - x.at.handled,
 		ResponseQueue: sent - x.at.responded, ResponseSend: now - sent,
 	}
-	x.api.times.observe(&phases)
-	if x.fetchTimes != nil {
-		x.fetchTimes.observe(&phases)
-	}
+	cmp.Or(x.fetchTimes, x.api.times).observe(&phases)
 }
 
 // RequestStats summarizes the requests of one API, or those of FetchConsumer or FetchFollower.
@@ -136,22 +134,34 @@ type RequestStats struct {
 func (s *Server) Requests(quantiles ...float64) []RequestStats {
 	s.mu.Lock()
 	all := append(slices.Collect(maps.Values(s.times)), &s.consumerFetches, &s.followerFetches)
+	fetch := s.times[protocol.KeyFetch]
 	s.mu.Unlock()
 	slices.SortFunc(all, func(a, b *requestTimes) int { return strings.Compare(a.name, b.name) })
 	now := s.env.Monotonic()
 	var out []RequestStats
 	for _, t := range all {
-		histograms := t.phases.Load()
-		if histograms == nil {
-			continue
+		parts := []*requestTimes{t}
+		if t == fetch {
+			parts = append(parts, &s.consumerFetches, &s.followerFetches)
 		}
-		r := RequestStats{API: t.name, Errors: t.errorsByName()}
-		for i := range histograms {
-			r.Times[i] = histograms[i].Summarize(now, quantiles...)
+		if times := summarize(now, parts, quantiles); times[Total].Count > 0 {
+			out = append(out, RequestStats{t.name, times, t.errorsByName()})
 		}
-		out = append(out, r)
 	}
 	return out
+}
+
+func summarize(now time.Duration, parts []*requestTimes, quantiles []float64) (times [Phases]latency.Summary) {
+	for phase := range times {
+		var histograms []*latency.Histogram
+		for _, t := range parts {
+			if phases := t.phases.Load(); phases != nil {
+				histograms = append(histograms, &phases[phase])
+			}
+		}
+		times[phase] = latency.SummarizeAll(now, histograms, quantiles...)
+	}
+	return times
 }
 
 func (t *requestTimes) errorsByName() map[string]int64 {

@@ -44,15 +44,16 @@ func TestErrorsAreCountedAsInKafka(t *testing.T) {
 func TestPhasesAddUpToTheTotal(t *testing.T) {
 	const ms = time.Millisecond
 	c := call{
-		api: &api{times: new(requestTimes)}, fetchTimes: new(requestTimes), state: callSent,
+		api: &api{times: new(requestTimes)}, state: callSent,
 		began: 100 * ms, at: milestones{handled: 101 * ms, responded: 103 * ms, sent: 107 * ms},
 	}
 	c.observe(115 * ms)
-	for phase, want := range [Phases]float64{Total: 15, Local: 1, Remote: 2, ResponseQueue: 4, ResponseSend: 8} {
-		for _, times := range []*requestTimes{c.api.times, c.fetchTimes} {
-			if got := times.phases.Load()[phase].Summarize(0).SumMs; got != want {
-				t.Errorf("phase %d took %v ms, want %v", phase, got, want)
-			}
+	other := new(requestTimes)
+	other.observe(&[Phases]time.Duration{Total: 16 * ms, Remote: 16 * ms})
+	times := summarize(0, []*requestTimes{c.api.times, other, new(requestTimes)}, nil)
+	for phase, want := range [Phases]float64{Total: 31, Local: 1, Remote: 18, ResponseQueue: 4, ResponseSend: 8} {
+		if got := times[phase]; got.SumMs != want || got.Count != 2 {
+			t.Errorf("phase %d: %+v, want 2 requests in %v ms", phase, got, want)
 		}
 	}
 }

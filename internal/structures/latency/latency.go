@@ -23,9 +23,10 @@ const turn = time.Minute
 
 // Histogram counts durations. The zero value is ready. Observing is three atomic additions.
 type Histogram struct {
-	base    tally
+	// These come first, so that an observation finds them in the cache line of the count and the sum.
 	stripes atomic.Pointer[[]tally] // nil until two observations collide
 	current atomic.Uint32           // the window that is counted in
+	base    tally
 
 	mu     sync.Mutex // of those who look
 	turned time.Duration
@@ -99,6 +100,28 @@ type Summary struct {
 
 // Summarize looks at the histogram. now is a clock that does not go back; it has to be the same one each time.
 func (h *Histogram) Summarize(now time.Duration, quantiles ...float64) Summary {
+	return SummarizeAll(now, []*Histogram{h}, quantiles...)
+}
+
+// SummarizeAll is Summarize for the observations of several histograms together.
+func SummarizeAll(now time.Duration, histograms []*Histogram, quantiles ...float64) Summary {
+	var s Summary
+	var counts [buckets]int64
+	for _, h := range histograms {
+		h.addTo(now, &s, &counts)
+	}
+	total := int64(0)
+	for _, n := range counts {
+		total += n
+	}
+	for _, q := range quantiles {
+		s.Quantiles = append(s.Quantiles, quantile(&counts, int64(q*float64(total-1))+1))
+	}
+	return s
+}
+
+// addTo adds the histogram's count and sum to s, and its recent observations to counts.
+func (h *Histogram) addTo(now time.Duration, s *Summary, counts *[buckets]int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	tallies := h.tallies()
@@ -112,23 +135,14 @@ func (h *Histogram) Summarize(now time.Duration, quantiles ...float64) Summary {
 		}
 		h.current.Store(older)
 	}
-	var counts [buckets]int64
-	total := int64(0)
-	var s Summary
 	for _, t := range tallies {
 		for i := range counts {
-			n := int64(t.windows[0][i].Load()) + int64(t.windows[1][i].Load())
-			counts[i] += n
-			total += n
+			counts[i] += int64(t.windows[0][i].Load()) + int64(t.windows[1][i].Load())
 		}
 		s.Count += t.count.Load()
 		h.sumMicros += float64(t.sum.Swap(0))
 	}
-	s.SumMs = h.sumMicros / 1000
-	for _, q := range quantiles {
-		s.Quantiles = append(s.Quantiles, quantile(&counts, int64(q*float64(total-1))+1))
-	}
-	return s
+	s.SumMs += h.sumMicros / 1000
 }
 
 // quantile is the duration of the rank-th of all, the shortest being the first.
