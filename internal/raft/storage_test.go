@@ -1,10 +1,14 @@
 package raft
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 )
 
 // A single voter on a real log keeps every committed record through crashes.
@@ -53,6 +57,39 @@ func TestCrashesOfASingleVoter(t *testing.T) {
 				n.Crash()
 			}
 			n = n.Restart()
+		}
+	}
+}
+
+// A killed process can leave records that it never fsynced. Its successor votes and confirms by them.
+func TestOpeningTheLogMakesItDurable(t *testing.T) {
+	for seed := range uint64(10) {
+		w, n, cfg := standaloneIn(t, sim.NewWorld(seed, sim.Options{}))
+		openAnd := func(use func(raftlog.Segments) error) (end int64) {
+			n.Do("open", func() {
+				segments, err := raftlog.OpenSegments(n, cfg.LogDir(), cfg.SegmentOptions())
+				if err == nil {
+					end = segments.EndOffset()
+					err = use(segments)
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+			w.RunFor(time.Second)
+			return end
+		}
+		openAnd(func(s raftlog.Segments) error {
+			batch, err := codec.ControlBatch(0, 1, 0, protocol.NewLeaderChangeMessage())
+			return errors.Join(err, s.AppendAsFollower(batch))
+		})
+		n.Kill()
+		n = n.Restart()
+		opened := openAnd(func(raftlog.Segments) error { return nil })
+		n.Crash()
+		n = n.Restart()
+		if left := openAnd(func(raftlog.Segments) error { return nil }); opened != 1 || left != 1 {
+			t.Fatalf("seed %d: the log opened with %d records, and a power cut has left %d", seed, opened, left)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package explore visits every state of a model, shortest histories first. The tests of elections and of
-// replication call it. It never judges a state: its caller does.
+// Package explore visits every state of a model, shortest histories first. The tests of the quorum, of
+// elections and of replication call it. It never judges a state: its caller does.
 package explore
 
 import (
