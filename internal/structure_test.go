@@ -98,6 +98,7 @@ env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
 kerr, uuid < replica/isr, replica/divergence < replica;
+metadata/registration < replica/isr;
 image, storage < replica/eventlog < replica;
 limits/budget < replica/sessioncache < replica;
 storage < replica/logcopy;

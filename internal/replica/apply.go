@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/eventlog"
+	"github.com/ottla-io/ottla/internal/replica/isr"
 	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
@@ -150,12 +151,7 @@ func (m *Manager) openNewLogs(
 
 // applyPartition makes one replica leader or follower. logs holds the logs of the new replicas.
 func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs map[TopicPartition]Log) *Partition {
-	s := State{
-		Replicas: c.Partition.Replicas, ISR: c.Partition.ISR, ELR: c.Partition.ELR,
-		Adding: c.Partition.AddingReplicas, Removing: c.Partition.RemovingReplicas,
-		Leader: c.Partition.Leader, LeaderEpoch: c.Partition.LeaderEpoch, PartitionEpoch: c.Partition.PartitionEpoch,
-		Directory: c.Partition.Directory(m.cfg.NodeID),
-	}
+	s := isr.StateOf(c.Partition, m.cfg.NodeID)
 	p := m.topic(c.Topic.Name).partition(c.ID)
 	settings := m.cfg.Settings(img, c.Topic.Name)
 	var log Log

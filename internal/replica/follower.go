@@ -64,6 +64,15 @@ func (p *Partition) startFollowing(log Log) error {
 	return nil
 }
 
+// ApplyFetched takes the leader's response to a fetch at offset, unless that is an error. A response with a diverging
+// epoch only truncates: its high watermark and log start offset are about records that this log does not have.
+func (p *Partition) ApplyFetched(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
+	if d.DivergingEpoch.EndOffset >= 0 {
+		return p.TruncateDiverged(leaderEpoch, d.DivergingEpoch.Epoch, d.DivergingEpoch.EndOffset)
+	}
+	return p.AppendAsFollower(leaderEpoch, offset, d)
+}
+
 // AppendAsFollower appends the leader's response to a fetch at offset. It then adopts the leader's
 // high watermark and log start offset, as far as the local log reaches.
 func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
@@ -99,7 +108,7 @@ func (p *Partition) appendFetched(log Log, offset int64, d *protocol.FetchRespon
 		}
 	}
 	end := log.EndOffset()
-	if highWatermark := min(d.HighWatermark, end); highWatermark > log.HighWatermark() {
+	if highWatermark := divergence.FollowerHighWatermark(log, d.HighWatermark); highWatermark != log.HighWatermark() {
 		log.SetHighWatermark(highWatermark)
 	}
 	lag := max(d.HighWatermark-end, 0)

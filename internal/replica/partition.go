@@ -134,11 +134,11 @@ func (p *Partition) logForRead(epoch int32, onlyLeader bool) (Log, error) {
 		return nil, kerr.NotLeaderOrFollower
 	case p.log.state == logOffline:
 		return nil, kerr.KafkaStorageError
-	case epoch >= 0 && epoch < p.state.LeaderEpoch:
-		return nil, kerr.FencedLeaderEpoch
-	case epoch >= 0 && epoch > p.state.LeaderEpoch:
-		return nil, kerr.UnknownLeaderEpoch
-	case onlyLeader && !p.isLeader():
+	}
+	if err := p.state.CheckLeaderEpoch(epoch); err != nil {
+		return nil, err
+	}
+	if onlyLeader && !p.isLeader() {
 		return nil, kerr.NotLeaderOrFollower
 	}
 	return p.log.current, nil

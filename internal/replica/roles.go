@@ -25,7 +25,7 @@ func (p *Partition) isLeader() bool { return p.leader != nil }
 func (p *Partition) applyState(s State, minISR int, log Log) (newEpoch bool) {
 	p.mu.Lock()
 	defer p.unlock()
-	if s.PartitionEpoch < p.state.PartitionEpoch { // an AlterPartition response has already brought a newer state
+	if !s.Replaces(&p.state) {
 		return false
 	}
 	p.minISR.Store(int32(minISR))

@@ -22,17 +22,19 @@ import (
 //	produce BROKER [acks=1]                one record
 //	consume BROKER [rack]                  from offset 0, with or without client.rack
 //	fetch BROKER...                        one Fetch of each follower, and its response
+//	delay BROKER, deliver                  a Fetch whose response is late; the oldest late response arrives
 //	decide, respond                        the oldest AlterPartition arrives; its response arrives
 //	fail                                   the oldest AlterPartition gets an unexpected error instead
 //	publish BROKER...                      these brokers apply the latest metadata
+//	step BROKER                            it applies only the controller's next operation
 //	fence BROKER, unfence BROKER, wipe BROKER (a restart on an empty disk), prefer, reassign 1,2,4
 //	configure NAME=VALUE, elapse DURATION
 //
 // After each line, the trace shows what has changed. A log lists the leader epochs of its records, and | marks its
-// high watermark. -rewrite renews the results.
+// high watermark. -rewrite renews the results, but never gets past traceCluster.harm.
 func TestTraces(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		c := &traceCluster{t: t, sim: sim.NewWorld(1, sim.Options{}), shown: map[string]string{}}
+		c := newTraceCluster(t)
 		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
 			c.out.Reset()
 			first := d.Cmd
@@ -40,9 +42,9 @@ func TestTraces(t *testing.T) {
 				first += " " + arg.String()
 			}
 			for line := range strings.Lines(first + "\n" + d.Input) {
-				words := strings.Fields(line)
-				c.run(words[0], words[1:])
-				c.showChanges()
+				if harm := c.play(line); harm != "" {
+					t.Fatalf("%s: %s:\n%s", d.Pos, harm, &c.out)
+				}
 			}
 			return c.out.String()
 		})
@@ -56,7 +58,10 @@ type traceCluster struct {
 	brokers    [5]*traceBroker
 	requests   []func(failure error) // on their way to the controller
 	responses  []func()
-	produces   []*produced
+	late       []func() // Fetch responses
+	operations []int    // the length of the metadata log after each
+	produces   []traceProduce
+	safety     traceSafety
 	shown      map[string]string
 	out        strings.Builder
 }
@@ -65,6 +70,19 @@ type traceBroker struct {
 	*world
 	epoch   int64
 	applied int // metadata records
+}
+
+func newTraceCluster(t *testing.T) *traceCluster {
+	return &traceCluster{t: t, sim: sim.NewWorld(1, sim.Options{}), shown: map[string]string{}}
+}
+
+// play runs one line, and returns the harm that it has done, or "".
+func (c *traceCluster) play(line string) (harm string) {
+	words := strings.Fields(line)
+	c.run(words[0], words[1:])
+	c.operations = append(c.operations, len(c.controller.Records))
+	c.showChanges()
+	return c.harm()
 }
 
 func (c *traceCluster) printf(format string, args ...any) { fmt.Fprintf(&c.out, format+"\n", args...) }
@@ -91,6 +109,7 @@ func (c *traceCluster) run(verb string, args []string) {
 	switch verb {
 	case "cluster":
 		c.controller = onepartition.New(4, c.ids(args[0]), c.ids(args[1]), int(c.ids(args[2])[0]))
+		c.controller.Configure("retention.ms", "-1")
 		for id := range int32(4) {
 			c.start(id + 1)
 		}
@@ -99,11 +118,18 @@ func (c *traceCluster) run(verb string, args []string) {
 		if slices.Contains(args, "acks=1") {
 			acks = AcksLeader
 		}
-		c.produces = append(c.produces, c.brokers[c.ids(args[0])[0]].produce(onepartition.Topic, acks, time.Hour, 1))
+		c.produce(c.ids(args[0])[0], acks)
 	case "consume":
 		c.consume(c.ids(args[0])[0], strings.Join(args[1:], ""))
 	case "fetch":
-		each(c.fetch)
+		each(func(id int32) { c.fetch(id)() })
+	case "delay":
+		each(func(id int32) { c.late = append(c.late, c.fetch(id)) })
+	case "deliver":
+		c.late[0]()
+		c.late = c.late[1:]
+	case "step":
+		each(c.step)
 	case "decide":
 		c.requests[0](nil)
 		c.requests = c.requests[1:]
@@ -121,6 +147,7 @@ func (c *traceCluster) run(verb string, args []string) {
 		each(c.controller.Unfence)
 	case "wipe":
 		each(func(id int32) {
+			c.brokers[id].node.Kill()
 			c.controller.Restart(id)
 			c.start(id)
 		})
@@ -131,6 +158,7 @@ func (c *traceCluster) run(verb string, args []string) {
 	case "configure":
 		name, value, _ := strings.Cut(args[0], "=")
 		c.controller.Configure(name, value)
+		c.safety.mayLoseRecords = c.safety.mayLoseRecords || args[0] == "unclean.leader.election.enable=true"
 	case "elapse":
 		d, err := time.ParseDuration(args[0])
 		must(c.t, err)
@@ -154,10 +182,30 @@ func (c *traceCluster) start(id int32) {
 	c.publish(id)
 }
 
-func (c *traceCluster) publish(id int32) {
+func (c *traceCluster) publish(id int32) { c.publishTo(id, len(c.controller.Records)) }
+
+func (c *traceCluster) step(id int32) {
+	if next := slices.IndexFunc(c.operations, func(end int) bool { return end > c.brokers[id].applied }); next >= 0 {
+		c.publishTo(id, c.operations[next])
+	}
+}
+
+func (c *traceCluster) publishTo(id int32, end int) {
 	b := c.brokers[id]
-	b.replay(c.controller.Records[b.applied:]...)
-	b.applied = len(c.controller.Records)
+	b.replay(c.controller.Records[b.applied:end]...)
+	b.applied = end
+}
+
+// traceProduce is a Produce request that awaits its response.
+type traceProduce struct {
+	*produced
+	acks        int16
+	leaderEpoch int32
+}
+
+func (c *traceCluster) produce(id int32, acks int16) {
+	_, epoch := c.partition(id).Leadership()
+	c.produces = append(c.produces, traceProduce{c.brokers[id].produce(onepartition.Topic, acks, time.Hour, 1), acks, epoch})
 }
 
 func (c *traceCluster) propose(id int32, epoch int64, change ISRChange, done func(ISRResult, error)) {
@@ -175,7 +223,9 @@ func (c *traceCluster) propose(id int32, epoch int64, change ISRChange, done fun
 		}
 		c.responses = append(c.responses, func() {
 			c.printf("controller -> %d %s", id, errorName(err))
-			done(ISRResult{LeaderEpoch: d.LeaderEpoch, PartitionEpoch: d.PartitionEpoch, ISR: d.Isr}, err)
+			if c.brokers[id].epoch == epoch {
+				done(ISRResult{LeaderEpoch: d.LeaderEpoch, PartitionEpoch: d.PartitionEpoch, ISR: d.Isr}, err)
+			}
 		})
 	})
 }
@@ -210,8 +260,8 @@ func (c *traceCluster) consume(id int32, rack string) {
 	})
 }
 
-// fetch is one round of a fetcher.
-func (c *traceCluster) fetch(id int32) {
+// fetch sends a follower's request, and returns a function that gives it the response.
+func (c *traceCluster) fetch(id int32) (respond func()) {
 	p := c.partition(id)
 	leader, epoch := p.Leadership()
 	position, err := p.FetchPosition(epoch)
@@ -227,23 +277,34 @@ func (c *traceCluster) fetch(id int32) {
 	f.Version = 17
 	f.MaxBytes = 1 << 20
 	f.Parts = append(f.Parts, wanted)
+	data := protocol.NewFetchResponsePartitionData()
 	c.brokers[leader].Fetch(f, func(f *Fetch) {
 		defer f.Release()
-		switch r := f.Results[0]; {
-		case r.Err != 0:
-			c.printf("%d -> %d %s", leader, id, errorName(kerr.FromCode(r.Err)))
-		case r.DivergingEpoch >= 0:
-			c.printf("%d -> %d diverging: epoch %d ends at %d", leader, id, r.DivergingEpoch, r.DivergingEnd)
-			must(c.t, p.TruncateDiverged(epoch, r.DivergingEpoch, r.DivergingEnd))
-		default:
-			data := &protocol.FetchResponsePartitionData{HighWatermark: r.HighWatermark, LogStartOffset: r.LogStartOffset}
-			if r.Records.Len > 0 {
-				data.Records, err = r.Records.Bytes()
-				must(c.t, err)
-			}
-			must(c.t, p.AppendAsFollower(epoch, position.Offset, data))
+		r := f.Results[0]
+		data.ErrorCode = r.Err
+		data.HighWatermark = r.HighWatermark
+		data.LogStartOffset = r.LogStartOffset
+		data.DivergingEpoch = protocol.FetchResponseEpochEndOffset{Epoch: r.DivergingEpoch, EndOffset: r.DivergingEnd}
+		if r.Records.Len > 0 {
+			data.Records, err = r.Records.Bytes()
+			must(c.t, err)
 		}
 	})
+	return func() {
+		if p != c.partition(id) {
+			return // the replica that has asked is gone
+		}
+		if data.ErrorCode != 0 {
+			c.printf("%d -> %d %s", leader, id, errorName(kerr.FromCode(data.ErrorCode)))
+			return
+		}
+		if d := data.DivergingEpoch; d.Epoch >= 0 {
+			c.printf("%d -> %d diverging: epoch %d ends at %d", leader, id, d.Epoch, d.EndOffset)
+		}
+		if err := p.ApplyFetched(epoch, position.Offset, &data); err != nil {
+			c.printf("%d drops the response: %v", id, err)
+		}
+	}
 }
 
 func (c *traceCluster) showChanges() {
@@ -265,9 +326,10 @@ func (c *traceCluster) showChanges() {
 	for _, p := range c.produces {
 		if p.times > 0 {
 			c.printf("producer: %s offset=%d", errorName(p.err), p.base)
+			c.safety.onResponse(p)
 		}
 	}
-	c.produces = slices.DeleteFunc(c.produces, func(p *produced) bool { return p.times > 0 })
+	c.produces = slices.DeleteFunc(c.produces, func(p traceProduce) bool { return p.times > 0 })
 }
 
 func describeReplica(p *Partition) string {

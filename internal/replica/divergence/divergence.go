@@ -4,7 +4,7 @@
 // agree up to it. Each fetch names the epoch of the follower's last record. If the leader's log does not
 // have that record, the leader responds with a Point, and the follower truncates and fetches again.
 //
-// Called by replica.Partition, as the leader and as a follower.
+// Called by replica.Partition, as the leader and as a follower, and by the fetcher of a stream.
 //
 // Never reads a record, and never changes a log.
 //
@@ -50,6 +50,12 @@ func TruncationOffset(follower Log, p Point) int64 {
 		offset = min(offset, ownEnd)
 	}
 	return offset
+}
+
+// FollowerHighWatermark returns a follower's high watermark once it has appended a response, which must not be a
+// diverging one: only then is its whole log known to agree with the leader's.
+func FollowerHighWatermark(follower Log, leaderHighWatermark int64) int64 {
+	return max(follower.HighWatermark(), min(leaderHighWatermark, follower.EndOffset()))
 }
 
 // FirstFetchOffset returns how much of its log a follower keeps when a leader epoch starts. It keeps all:

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -103,11 +104,10 @@ type partitionState struct {
 	lastError          string        // the last error that was logged, so that it is not logged again
 
 	// The fields below apply to a stream.
-	continuesAt int64            // the offset at which the next push continues, or noPosition
-	seekedIn    uint64           // the number of the update with the last seek
-	flushed     replica.Position // the last position that owed no fsync, which updates confirm
-	flushingTo  int64            // the offset up to which flushes have been started
-	unflushed   bool             // the partition is in fetcher.unflushed
+	run        divergence.Run
+	flushed    replica.Position // the last position that owed no fsync, which updates confirm
+	flushingTo int64            // the offset up to which flushes have been started
+	unflushed  bool             // the partition is in fetcher.unflushed
 }
 
 // sessionEntry is what the fetcher last sent for a partition. The leader's session remembers these

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 )
 
 // flush fsyncs the logs that need it before the next Fetch, because the leader treats a fetch
@@ -13,7 +14,7 @@ func (f *fetcher) flush() {
 	var logs []replica.Log
 	for _, state := range f.dirty {
 		if state.sent.wantsToStartOver != state.p.WantsToStartOver() {
-			state.continuesAt = noPosition // the leader learns of that by a seek
+			state.run.Next = divergence.NoOffset // the leader learns of that by a seek
 		}
 		switch log := state.p.Log(); {
 		case log == nil: // the replica is offline, perhaps because an fsync failed
@@ -59,7 +60,7 @@ func (f *fetcher) flushInBackground() {
 	for _, state := range f.unflushed {
 		state.unflushed, state.flushingTo = false, state.position.Offset
 		if log := state.p.Log(); log != nil {
-			partitions, logs = append(partitions, pending{state, state.position, state.seekedIn, nil}), append(logs, log)
+			partitions, logs = append(partitions, pending{state, state.position, state.run.SeekedIn, nil}), append(logs, log)
 		}
 	}
 	startedOn := f.transport
@@ -77,7 +78,7 @@ func (f *fetcher) flushInBackground() {
 					continue
 				case p.err != nil:
 					f.withhold(state, p.err)
-				case f.transport == startedOn && state.seekedIn == p.seekedIn && state.flushed.Offset < p.position.Offset:
+				case f.transport == startedOn && state.run.SeekedIn == p.seekedIn && state.flushed.Offset < p.position.Offset:
 					state.flushed = p.position // without a seek, the log has only grown since
 				}
 				f.markDirty(p.state)

@@ -24,10 +24,8 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 			"topic", state.p.Topic, "partition", state.p.Index, "leader", f.id.leader, "error", err)
 		state.backoffUntil = f.m.env.Monotonic() + f.metadataBackoff(state, err)
 		return
-	case err == nil && data.DivergingEpoch.EndOffset >= 0:
-		err = state.p.TruncateDiverged(state.leaderEpoch, data.DivergingEpoch.Epoch, data.DivergingEpoch.EndOffset)
 	case err == nil:
-		err = state.p.AppendAsFollower(state.leaderEpoch, offset, data)
+		err = state.p.ApplyFetched(state.leaderEpoch, offset, data)
 		if len(data.Records) > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
 			f.poller.awaitsStep = false
 		}

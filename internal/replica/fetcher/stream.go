@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -73,9 +74,6 @@ func (st *stream) flushLater(state *partitionState) bool {
 // minProbeInterval keeps a replica.fetch.wait.max.ms of 0 from flooding the leader.
 const minProbeInterval = 10 * time.Millisecond
 
-// noPosition is the value of partitionState.continuesAt that calls for a seek.
-const noPosition = -1
-
 // openStream turns the session into a stream, unless the connection has closed since the leader's offer.
 func (f *fetcher) openStream() {
 	now := f.m.env.Monotonic()
@@ -107,7 +105,7 @@ func (f *fetcher) openStream() {
 	f.transport = st
 	st.next.Probe = true
 	for _, state := range f.partitions {
-		state.continuesAt = noPosition
+		state.run.Next = divergence.NoOffset
 		f.markDirty(state)
 	}
 	st.scheduleProbe()
@@ -177,7 +175,7 @@ func (st *stream) handlePush(resp *protocol.FetchResponse) error {
 			data := &t.Partitions[j]
 			// What the leader read before it knew of a seek does not continue this log.
 			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
-			if state != nil && !state.needsSeek() && push.Updates() >= state.seekedIn {
+			if state != nil && !state.needsSeek() && state.run.Includes(push.Updates()) {
 				from, next := push.Offsets(n)
 				f.handlePushedPartition(state, data, from, next)
 			}
@@ -195,21 +193,22 @@ func (f *fetcher) handlePushedPartition(state *partitionState, data *protocol.Fe
 	f.handlePartition(state, data, from)
 	notice, _ := data.CompactionNotice()
 	if data.ErrorCode != 0 || data.DivergingEpoch.EndOffset >= 0 || notice.StartOver || state.backoffUntil > 0 {
-		next = noPosition
+		next = divergence.NoOffset
 	}
-	state.continuesAt = next
+	state.run.Next = next
 }
 
 // needsSeek reports whether the leader's pushes do not continue where the partition's log ends.
 func (state *partitionState) needsSeek() bool {
-	return !state.inSession || state.continuesAt != state.position.Offset || state.sent.leaderEpoch != state.leaderEpoch
+	return !state.inSession || !state.run.Continues(state.position.Offset) || state.sent.leaderEpoch != state.leaderEpoch
 }
 
 // entry turns what a Fetch would send for a partition into its entry in an update.
 func (st *stream) entry(state *partitionState, e sessionEntry) (_ sessionEntry, seek protocol.StreamFlags) {
 	if state.needsSeek() {
 		seek = protocol.Seek
-		state.continuesAt, state.seekedIn, state.flushed = state.position.Offset, st.updates+1, state.position
+		state.run = divergence.Run{Next: state.position.Offset, SeekedIn: st.updates + 1}
+		state.flushed = state.position
 		state.flushingTo = 0
 	} else {
 		e.wantsToStartOver = state.sent.wantsToStartOver // only a seek changes it

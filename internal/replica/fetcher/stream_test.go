@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/divergence"
 )
 
 // The metadata can remove a throttle while an update is being built. The leader then still applies it, and
@@ -35,7 +36,7 @@ func TestAPushFromBeforeASeekIsDropped(t *testing.T) {
 			f.transport = st
 			defer func() { f.transport = &f.poller }()
 			state := f.partitions[0]
-			state.inSession, state.continuesAt = true, noPosition
+			state.inSession, state.run.Next = true, divergence.NoOffset
 			if _, flags := st.entry(state, state.sent); flags != protocol.Seek {
 				t.Errorf("the third update has the flags %v, want a seek", flags)
 			}

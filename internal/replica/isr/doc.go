@@ -1,7 +1,8 @@
 // Package isr is a leader's view of one partition's followers. It decides which changes of the ISR to
 // propose, and how far the high watermark may advance.
 //
-//   - tracker.go: the state, and what a new leader epoch or partition epoch does to it.
+//   - state.go: the partition's registration, and which metadata and requests a replica accepts.
+//   - tracker.go: the leader's state, and what a new leader epoch or partition epoch does to it.
 //   - follower.go: what a fetch says about a follower's position, and about its lag.
 //   - change.go: expansion, shrinking, and the controller's decision.
 //   - watermarks.go: the high watermark and the low watermark.
@@ -25,7 +26,7 @@
 //     that with package divergence (KIP-101). The position lapses once another broker may have led.
 //
 // invariants.go checks what one Tracker can know. The explorer in this package's tests checks the claim
-// itself, in every history up to a bound; docs/design/replication.md has its assumptions.
+// itself, in every history up to a bound; docs/design/checking.md has its assumptions.
 //
 // Called by replica.Partition, which serializes the calls and sends the proposals.
 //

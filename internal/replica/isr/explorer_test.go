@@ -1,67 +1,47 @@
 package isr
 
 import (
-	"flag"
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/ottla-io/ottla/test/explore"
 	"github.com/ottla-io/ottla/test/onepartition"
 )
 
-// bound limits the histories. They start with empty logs, and with the brokers 1 to isr in the ISR.
+// bound limits the histories, and is explained in testdata/bounds.txt.
 type bound struct {
-	records, epochs int
-	changes         int // of the metadata: fencing, unfencing, registrations, preferred elections and new ISRs
-	maxLateFetches  int
-	isr, minISR     int
+	replicas, isr, minISR                                        int8 // of the first state
+	records, epochs, changes, maxLateFetches, maxFailures        int8
+	fences, crashes, preferred, shutdowns, raises, lowers, moves int8 // allowed unless 0
+	streamer                                                     int8
 }
 
-const boundFormat = "records=%d,epochs=%d,changes=%d,late=%d,isr=%d,min=%d"
-
-var bounds = flag.String("bounds", `
-	records=2,epochs=2,changes=1,late=1,isr=3,min=2
-	records=1,epochs=3,changes=2,late=0,isr=3,min=2
-	records=2,epochs=3,changes=2,late=0,isr=2,min=2
-	records=1,epochs=1,changes=3,late=0,isr=2,min=2`, "the bounds of TestAllHistories")
-
-// TestAllHistories checks world.broken in every state within each bound, and prints a shortest history to the
-// first state that breaks it.
+// TestAllHistories checks world.broken in every state within each bound. docs/design/checking.md has the assumptions.
 func TestAllHistories(t *testing.T) {
-	for _, text := range strings.Fields(*bounds) {
-		t.Run(text, func(t *testing.T) {
-			var b bound
-			_, err := fmt.Sscanf(text, boundFormat, &b.records, &b.epochs, &b.changes, &b.maxLateFetches, &b.isr, &b.minISR)
-			if err != nil || b.records > maxRecords || b.epochs > maxEpochs || b.isr < 1 || b.isr > brokers {
-				t.Fatalf("write %s, with at most %d records, %d epochs and an ISR of %d", boundFormat, maxRecords, maxEpochs, brokers)
-			}
-			exploreAll(t, b)
+	explore.ForEachBound(t, func(t *testing.T, text explore.Bound) {
+		b := bound{replicas: brokers, fences: 1, crashes: 1, preferred: 1}
+		text.Parse(t, map[string]*int8{
+			"replicas": &b.replicas, "isr": &b.isr, "min": &b.minISR, "records": &b.records, "epochs": &b.epochs,
+			"changes": &b.changes, "late": &b.maxLateFetches, "errors": &b.maxFailures, "fences": &b.fences,
+			"crashes": &b.crashes, "preferred": &b.preferred, "shutdowns": &b.shutdowns, "raises": &b.raises,
+			"lowers": &b.lowers, "moves": &b.moves, "streamer": &b.streamer,
 		})
-	}
-}
-
-func exploreAll(t *testing.T, b bound) {
-	replicas := []int32{1, 2, 3}
-	s := &stepper{bound: b}
-	s.latest = newVersion(nil, onepartition.New(brokers, replicas, replicas[:b.isr], b.minISR))
-	for _, id := range replicas {
-		s.enter(id, s.latest)
-	}
-	search := explore.Search[world, step]{First: s.world, Successors: s.successors}
-	mostCommitted := 0
-	for number, w := range search.States {
-		mostCommitted = max(mostCommitted, int(w.committed.end))
-		if broken := w.broken(); broken != "" {
-			var history strings.Builder
-			for step, after := range search.History(number) {
-				fmt.Fprintf(&history, "broker %d %-35s %v\n", step.broker, step.what, after)
-			}
-			t.Fatalf("After %d states: %s. A log lists the leader epochs of its records.\n%s", number, broken, &history)
+		if b.records > maxRecords || b.epochs > maxEpochs || b.isr < 1 || b.isr > b.replicas || b.replicas > brokers {
+			t.Fatalf("a bound has at most %d records, %d epochs and %d replicas, and an ISR among them", maxRecords, maxEpochs, brokers)
 		}
-	}
-	t.Logf("%d states", search.Len())
-	if mostCommitted < b.records {
-		t.Errorf("no history commits %d records", b.records)
-	}
+		all := []int32{1, 2, 3}
+		s := &stepper{bound: b}
+		s.latest = newVersion(nil, onepartition.New(brokers, all[:b.replicas], all[:b.isr], int(b.minISR)))
+		for _, id := range all {
+			s.enter(id, s.latest)
+		}
+		search := explore.Search[world, step]{First: s.world, Successors: s.successors}
+		mostCommitted := int8(0)
+		search.Check(t, func(w world) string {
+			mostCommitted = max(mostCommitted, w.committed.end)
+			return w.broken()
+		})
+		if mostCommitted < b.records {
+			t.Errorf("inconclusive: no history commits %d records", b.records)
+		}
+	})
 }

@@ -3,90 +3,140 @@ package isr
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/metadata/registration"
+	"github.com/ottla-io/ottla/internal/uuid"
 	"github.com/ottla-io/ottla/test/onepartition"
 )
 
 // version is the metadata after one history of the controller's operations. The versions form a tree. The
 // product's controller computes each edge once.
 type version struct {
-	parent    *version
-	depth     int
-	records   []metadata.Record
-	state     State
-	brokers   registrations
-	isUnclean bool // the last election could lose records
+	parent  *version
+	depth   int8
+	records []metadata.Record
+	state   State
+	brokers registrations
+	minISR  int8
 
-	after     [operations][1 + brokers]*version
+	// The model judges elections itself, whatever the controller calls them.
+	//
+	// lastUnclean is the leader epoch of the last election before which the ISR and the ELR were both empty. Only
+	// that election may lose records. promised is how many replicas the two must have together: each crash may cost one.
+	lastUnclean int32
+	promised    int
+
+	after     [operations][1 << brokers]*version
 	decisions map[*proposal]*decision
 }
 
 // registrations implements Brokers.
 type registrations [1 + brokers]struct {
-	epoch    int8
-	isFenced bool
+	epoch               int8
+	isFenced, isLeaving bool
 }
 
 func (r registrations) Epoch(id int32) int64   { return int64(r[id].epoch) }
 func (r registrations) IsAlive(id int32) bool  { return !r[id].isFenced }
-func (r registrations) CanServe(id int32) bool { return !r[id].isFenced }
+func (r registrations) CanServe(id int32) bool { return !r[id].isFenced && !r[id].isLeaving }
 
 func newVersion(parent *version, c *onepartition.Controller) *version {
 	if parent != nil && len(c.Records) == len(parent.records) {
 		return parent
 	}
-	p := c.Partition()
 	v := &version{
 		parent: parent, records: c.Records, decisions: map[*proposal]*decision{},
-		state:     State{Replicas: p.Replicas, ISR: p.ISR, ELR: p.ELR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch},
-		isUnclean: p.LeaderRecoveryState == registration.Recovering,
+		state: StateOf(c.Partition(), c.Partition().Replicas[0]), minISR: int8(c.MinISR()),
 	}
-	if parent != nil {
-		v.depth = parent.depth + 1
-	}
-	for _, id := range p.Replicas {
+	v.state.Directory = uuid.Zero
+	for id := int32(1); id <= brokers; id++ {
 		v.brokers[id].epoch = int8(c.Broker(id).Epoch)
 		v.brokers[id].isFenced = c.Broker(id).Fenced
+		v.brokers[id].isLeaving = c.Broker(id).InControlledShutdown
+	}
+	if parent == nil {
+		v.promised = min(c.MinISR(), len(v.state.ISR))
+		return v
+	}
+	v.depth = parent.depth + 1
+	v.promised = parent.promised
+	v.lastUnclean = parent.lastUnclean
+	if v.state.Leader >= 0 && len(parent.electable()) == 0 {
+		v.lastUnclean = v.state.LeaderEpoch
 	}
 	return v
 }
 
+func (v *version) electable() []int32 { return slices.Concat(v.state.ISR, v.state.ELR) }
+
 func (v *version) String() string {
-	return fmt.Sprintf("leader %d epoch %d isr %v elr %v", v.state.Leader, v.state.LeaderEpoch, v.state.ISR, v.state.ELR)
+	s := &v.state
+	return fmt.Sprintf("leader %d epoch %d replicas %v isr %v elr %v min %d", s.Leader, s.LeaderEpoch, s.Replicas, s.ISR, s.ELR, v.minISR)
 }
 
 type operation int
 
+// The argument of an operation is a broker id, unless it says otherwise.
 const (
 	fence operation = iota
 	unfence
-	restart
+	restartAfterCrash
+	shutDown
+	restartCleanly
 	electPreferred
+	setMinISR // the value
+	reassign  // a bit for each replica, broker 1 first; 0 cancels
 	operations
 )
 
-func (v *version) apply(op operation, id int32) *version {
-	if v.after[op][id] == nil {
+func (v *version) apply(op operation, argument int32) *version {
+	if v.after[op][argument] == nil {
 		c := onepartition.Load(v.records)
-		switch op {
-		case fence:
-			c.Fence(id)
-		case unfence:
-			c.Unfence(id)
-		case restart:
-			c.Restart(id)
-		default:
-			if err := c.Reassign(append([]int32{id}, without(v.state.Replicas, []int32{id})...)); err != nil {
-				panic(err)
-			}
-			c.ElectPreferred()
+		v.run(c, op, argument)
+		next := newVersion(v, c)
+		switch {
+		case next == v:
+		case op == restartAfterCrash:
+			next.promised--
+		case op == setMinISR || op == reassign: // a new minimum clears the ELR, and a move may remove its members
+			next.promised = 0
 		}
-		v.after[op][id] = newVersion(v, c)
+		v.after[op][argument] = next
 	}
-	return v.after[op][id]
+	return v.after[op][argument]
+}
+
+func (v *version) run(c *onepartition.Controller, op operation, argument int32) {
+	switch op {
+	case fence:
+		c.Fence(argument)
+	case unfence:
+		c.Unfence(argument)
+	case restartAfterCrash:
+		c.Restart(argument)
+	case shutDown:
+		c.ShutDown(argument)
+	case restartCleanly:
+		c.RestartCleanly(argument)
+	case electPreferred:
+		if err := c.Reassign(append([]int32{argument}, without(v.state.Replicas, []int32{argument})...)); err != nil {
+			panic(err)
+		}
+		c.ElectPreferred()
+	case setMinISR:
+		c.Configure("min.insync.replicas", fmt.Sprint(argument))
+	case reassign:
+		var replicas []int32
+		for i := range int32(brokers) {
+			if argument&(1<<i) != 0 {
+				replicas = append(replicas, i+1)
+			}
+		}
+		_ = c.Reassign(replicas) // a refusal changes nothing
+	case operations:
+	}
 }
 
 // proposal is an AlterPartition request.
@@ -111,6 +161,9 @@ type response struct {
 }
 
 var responses = map[string]*response{}
+
+// unexpectedError leaves open whether the controller has applied the proposal.
+var unexpectedError = &response{err: kerr.UnknownServerError}
 
 func (v *version) decide(p *proposal) *decision {
 	if d := v.decisions[p]; d != nil {

@@ -21,8 +21,11 @@ type event struct {
 	highWatermark, logEnd, minISR int8
 }
 
-// modelFetch is a Fetch request.
-type modelFetch struct{ follower, brokerEpoch, leader, leaderEpoch, offset, lastEpoch int8 }
+// modelFetch is a Fetch request, or the position in an update of a stream.
+type modelFetch struct {
+	follower, brokerEpoch, leader, leaderEpoch, offset, lastEpoch int8
+	inFlight                                                      int8 // the records after offset that a stream has sent
+}
 
 // reaction is the Tracker after an event. Equal Trackers are one pointer, so that equal states compare equal.
 type reaction struct {
@@ -55,7 +58,10 @@ var react = memoize(func(e event) (r reaction) {
 		change = t.Shrink(slices.DeleteFunc(slices.Clone(t.state.ISR), func(id int32) bool { return e.removed&(1<<id) == 0 })...)
 	default:
 		offset := int64(e.fetch.offset)
-		fetch := Fetch{Follower: int32(e.fetch.follower), BrokerEpoch: int64(e.fetch.brokerEpoch), Offset: offset, SentTo: offset, LeaderEnd: in.LogEnd}
+		fetch := Fetch{
+			Follower: int32(e.fetch.follower), BrokerEpoch: int64(e.fetch.brokerEpoch),
+			Offset: offset, SentTo: offset + int64(e.fetch.inFlight), LeaderEnd: in.LogEnd,
+		}
 		if !t.Accepts(fetch, in) {
 			return reaction{tracker: e.tracker, isRefused: true}
 		}
@@ -78,7 +84,7 @@ var committable = memoize(func(e event) int8 { return int8(e.tracker.HighWaterma
 
 var trackers = map[string]*Tracker{}
 
-// internTracker first drops what matters only with a clock.
+// internTracker first drops what matters only with a clock. It leaves a target that any fetch reaches.
 func internTracker(t *Tracker) *Tracker {
 	for i := range t.followers {
 		t.followers[i].target = target{isForJoining: true}

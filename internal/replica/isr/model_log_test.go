@@ -22,6 +22,14 @@ func (r records) prefix(end int8) records {
 
 func (r records) contains(other records) bool { return r.prefix(other.end) == other }
 
+// common returns the records that two logs share.
+func (r records) common(other records) records {
+	for !other.contains(r) {
+		r = r.prefix(r.end - 1)
+	}
+	return r
+}
+
 func (r records) String() string { return fmt.Sprint(r.epochs[:r.end]) }
 
 // epochStarts has the start offset of each leader epoch plus one, or 0 if the log does not know the epoch.

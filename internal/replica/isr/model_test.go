@@ -8,7 +8,7 @@ import (
 )
 
 // This file has the states and the steps of one partition on three brokers. The decisions are the product's:
-// Tracker, package divergence, the leader epoch cache and the controller. Only the logs and the network are models.
+// State, Tracker, package divergence, the leader epoch cache and the controller. Only the logs and the network are models.
 //
 // A fetch and its response are one step, unless the response is lost. That leaves out no history: a response
 // changes only the follower, which drops it if anything else has changed it meanwhile. A request that the follower
@@ -24,11 +24,12 @@ type world struct {
 	nodes  [brokers]node
 	logs   [brokers]modelLog
 	late   modelFetch // still on its way, unless it is zero
+	stream modelStream
 
 	// committed is the longest log that has been below a high watermark. Each acknowledged acks=all record,
 	// and each record that a consumer could read, is part of it.
-	committed            records
-	appends, lateFetches int8
+	committed                      records
+	appends, lateFetches, failures int8
 }
 
 type node struct {
@@ -42,7 +43,10 @@ func (w *world) node(id int32) *node    { return &w.nodes[id-1] }
 func (w *world) log(id int32) *modelLog { return &w.logs[id-1] }
 
 // broken returns the invariant that a state breaks, or "".
-func (w *world) broken() string {
+func (w world) broken() string {
+	if electable := len(w.latest.state.ISR) + len(w.latest.state.ELR); electable < w.latest.promised {
+		return fmt.Sprintf("the ISR and the ELR have only %d members, so fewer crashes than min.insync.replicas could lose records", electable)
+	}
 	for id := int32(1); id <= brokers; id++ {
 		log := w.log(id)
 		if !w.committed.contains(log.prefix(log.highWatermark)) {
@@ -68,6 +72,16 @@ type step struct {
 	what   string
 }
 
+func (s step) String() string {
+	if s.broker == operator {
+		return "an operator " + s.what
+	}
+	return fmt.Sprintf("broker %d %s", s.broker, s.what)
+}
+
+// operator is the broker of a step that no broker takes.
+const operator = 0
+
 // stepper finds the successors of one state. Each step changes its world, and ends with emit.
 type stepper struct {
 	bound
@@ -90,8 +104,13 @@ func (s *stepper) successors(from world, visit func(step, world)) {
 		s.learn(id)
 		if s.mayChange() {
 			s.fail(id)
+			s.stop(id)
 		}
 	}
+	if s.mayChange() {
+		s.operate()
+	}
+	s.serveStream()
 	if late := s.late; late != (modelFetch{}) {
 		for _, mayJoin := range s.joinChoices() {
 			s.late = modelFetch{}
@@ -113,8 +132,10 @@ func (s *stepper) joinChoices() []bool {
 
 // emit visits the world if it is within the bound, and resets it for the next step.
 func (s *stepper) emit(id int32, what string) {
-	v := s.latest
-	if s.world != s.from && v.depth <= s.changes && int(v.state.LeaderEpoch) < s.epochs && !v.isUnclean {
+	if v := s.latest; s.world != s.from && v.depth <= s.changes && v.state.LeaderEpoch < int32(s.epochs) {
+		if v.lastUnclean != s.from.latest.lastUnclean {
+			s.forgiveLoss()
+		}
 		for i := range s.logs {
 			if log := &s.logs[i]; log.highWatermark > s.committed.end && log.contains(s.committed) {
 				s.committed = log.prefix(log.highWatermark)
@@ -126,11 +147,23 @@ func (s *stepper) emit(id int32, what string) {
 	s.world = s.from
 }
 
+// forgiveLoss follows an unclean election. From then on, only what the new leader has counts as committed.
+func (s *stepper) forgiveLoss() {
+	s.committed = s.committed.common(s.log(s.latest.state.Leader).records)
+	for i := range s.logs {
+		s.logs[i].highWatermark = 0
+	}
+}
+
+// isBeforeLoss reports whether an unclean election has overruled what the leader of an epoch commits.
+func (s *stepper) isBeforeLoss(leaderEpoch int32) bool { return leaderEpoch < s.latest.lastUnclean }
+
 // dropDeadMessages forgets the messages that can no longer change anything.
 func (s *stepper) dropDeadMessages() {
 	if s.late.leader != 0 && s.node(int32(s.late.leader)).metadata.state.LeaderEpoch > int32(s.late.leaderEpoch) {
 		s.late = modelFetch{}
 	}
+	s.dropDeadStream()
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.proposal != nil && s.hasDeadProposal(int32(i+1)) {
 			n.proposal = nil
@@ -158,7 +191,7 @@ func (s *stepper) eventOf(id int32, e event) event {
 	e.brokers = s.node(id).metadata.brokers
 	e.highWatermark = s.log(id).highWatermark
 	e.logEnd = s.log(id).end
-	e.minISR = int8(s.minISR)
+	e.minISR = s.node(id).metadata.minISR
 	return e
 }
 
@@ -175,13 +208,16 @@ func (s *stepper) tell(id int32, e event) reaction {
 }
 
 func (s *stepper) lead(id int32) {
-	if int(s.appends) < s.records {
+	epoch := s.node(id).tracker.state.LeaderEpoch
+	if s.appends < s.records {
 		s.appends++
-		s.log(id).append(int8(s.node(id).tracker.state.LeaderEpoch))
+		s.log(id).append(int8(epoch))
 		s.emit(id, "appends")
 	}
-	s.log(id).highWatermark = committable(s.eventOf(id, event{}))
-	s.emit(id, "commits")
+	if !s.isBeforeLoss(epoch) {
+		s.log(id).highWatermark = committable(s.eventOf(id, event{}))
+		s.emit(id, "commits")
+	}
 	for removed := int8(2); removed < 2<<brokers; removed += 2 {
 		if removed&(1<<id) == 0 && s.mayChange() {
 			s.tell(id, event{removed: removed})
@@ -190,15 +226,22 @@ func (s *stepper) lead(id int32) {
 	}
 }
 
-// follow is replica/follower.go.
+// follow has the steps of a follower.
 func (s *stepper) follow(id int32) {
 	known := s.node(id).metadata
-	if known.state.Leader < 0 {
+	if known.state.Leader < 0 || !slices.Contains(known.state.Replicas, id) {
 		return
 	}
 	log := s.log(id)
-	fetch := modelFetch{int8(id), known.brokers[id].epoch, int8(known.state.Leader), int8(known.state.LeaderEpoch), log.end, int8(log.LatestEpoch())}
-	if int(s.lateFetches) < s.maxLateFetches && s.late == (modelFetch{}) {
+	fetch := modelFetch{
+		follower: int8(id), brokerEpoch: known.brokers[id].epoch, leader: int8(known.state.Leader),
+		leaderEpoch: int8(known.state.LeaderEpoch), offset: log.end, lastEpoch: int8(log.LatestEpoch()),
+	}
+	if fetch.follower == s.streamer {
+		s.followStream(fetch)
+		return
+	}
+	if s.lateFetches < s.maxLateFetches && s.late == (modelFetch{}) {
 		s.lateFetches++
 		s.late = fetch
 		s.emit(id, "gives up a fetch, which is late")
@@ -219,9 +262,7 @@ func (s *stepper) follow(id int32) {
 			for log.end < end {
 				log.append(leader.epochs[log.end])
 			}
-			if readable := log.prefix(leader.highWatermark); !s.committed.contains(readable) {
-				log.highWatermark = readable.end // for world.broken
-			}
+			s.followHighWatermark(fetch, leader.highWatermark)
 			s.emit(id, "fetches")
 			s.world = served
 		}
@@ -229,10 +270,28 @@ func (s *stepper) follow(id int32) {
 	}
 }
 
-// serve is replica/fetch_partition.go.
+// followHighWatermark keeps a follower's high watermark only if world.broken has to report it.
+func (s *stepper) followHighWatermark(fetch modelFetch, leaderHighWatermark int8) {
+	log := s.log(int32(fetch.follower))
+	offset := int8(divergence.FollowerHighWatermark(log, int64(leaderHighWatermark)))
+	if offset > log.end {
+		panic(fmt.Sprintf("broken invariant: the high watermark of broker %d is beyond its log: %v", fetch.follower, s.world))
+	}
+	if !s.committed.contains(log.prefix(offset)) && !s.isBeforeLoss(int32(fetch.leaderEpoch)) {
+		log.highWatermark = offset
+	}
+}
+
+// isServed reports whether the receiver of a fetch leads, and accepts its leader epoch.
+func (s *stepper) isServed(fetch modelFetch) bool {
+	t := s.node(int32(fetch.leader)).tracker
+	return t != nil && t.state.CheckLeaderEpoch(int32(fetch.leaderEpoch)) == nil
+}
+
+// serve is the leader's half of a fetch.
 func (s *stepper) serve(fetch modelFetch, mayJoin bool) (point divergence.Point, diverges, isServed bool) {
 	id := int32(fetch.leader)
-	if t := s.node(id).tracker; t == nil || t.state.LeaderEpoch != int32(fetch.leaderEpoch) {
+	if !s.isServed(fetch) {
 		return point, false, false
 	}
 	point, diverges, err := divergence.Check(s.log(id), int64(fetch.offset), int32(fetch.lastEpoch))
@@ -263,29 +322,38 @@ func (s *stepper) carryProposal(id int32) {
 		s.emit(id, "has its proposal decided")
 		s.latest = d.after
 		s.emit(id, "has its proposal decided, and the response is lost")
+		if s.failures < s.maxFailures {
+			s.failures++
+			s.tell(id, event{response: unexpectedError})
+			s.emit(id, "gets an unexpected error for its proposal")
+		}
 	}
 }
 
-// learn lets a broker apply any later metadata, as one delta. Only a new leader epoch matters to a follower.
+// learn lets a broker apply any later metadata, as one delta. Only a new leader epoch or new replicas matter to a follower.
 func (s *stepper) learn(id int32) {
 	for v := s.latest; v != s.node(id).metadata; v = v.parent {
-		if v.state.Leader == id || v.state.LeaderEpoch > v.parent.state.LeaderEpoch {
+		before := &v.parent.state
+		if v.state.Leader == id || v.state.LeaderEpoch > before.LeaderEpoch || len(v.state.Replicas) != len(before.Replicas) {
 			s.enter(id, v)
 			s.emit(id, "applies metadata")
 		}
 	}
 }
 
-// enter is replica/roles.go.
+// enter gives a broker the role that the metadata names.
 func (s *stepper) enter(id int32, v *version) {
 	n := s.node(id)
 	log := s.log(id)
 	n.metadata = v
 	switch {
-	case n.tracker != nil && v.state.PartitionEpoch < n.tracker.state.PartitionEpoch:
+	case n.tracker != nil && !v.state.Replaces(&n.tracker.state):
 	case v.state.Leader == id:
 		s.tell(id, event{metadata: v})
 		log.startEpoch(int8(v.state.LeaderEpoch))
+	case !slices.Contains(v.state.Replicas, id):
+		n.tracker = nil
+		*log = modelLog{}
 	default:
 		n.tracker = nil
 		log.highWatermark = 0
@@ -295,25 +363,65 @@ func (s *stepper) enter(id int32, v *version) {
 	}
 }
 
-// fail has the controller's own steps. A broker that is down is one that takes no step, so a crash, the loss
-// of records and the registration of the next incarnation are one step.
+// fail has a broker's failures. One that is down is one that takes no step, so a crash, the loss of records and the
+// registration of the next incarnation are one step.
 func (s *stepper) fail(id int32) {
 	if s.latest.brokers[id].isFenced {
-		s.latest = s.latest.apply(unfence, id)
-		s.emit(id, "is unfenced")
-	} else {
+		if !s.latest.brokers[id].isLeaving {
+			s.latest = s.latest.apply(unfence, id)
+			s.emit(id, "is unfenced")
+		}
+	} else if s.fences > 0 {
 		s.latest = s.latest.apply(fence, id)
 		s.emit(id, "is fenced")
 	}
-	if state := s.latest.state; id != state.Leader && slices.Contains(state.ISR, id) {
-		s.latest = s.latest.apply(electPreferred, id)
-		s.emit(id, "is made the preferred leader")
-	}
-	for end := range s.log(id).end + 1 {
+	for end := int8(0); s.crashes > 0 && end <= s.log(id).end; end++ {
 		s.log(id).truncate(end)
-		s.latest = s.latest.apply(restart, id)
-		s.node(id).tracker = nil
-		s.enter(id, s.latest)
+		s.restart(id, restartAfterCrash)
 		s.emit(id, "crashes, and restarts")
+	}
+}
+
+// stop has a broker's controlled shutdown, and its restart with a complete log. That restart needs no shutdown
+// before it, because a killed process can prove that it has lost nothing.
+func (s *stepper) stop(id int32) {
+	if s.shutdowns == 0 {
+		return
+	}
+	if s.latest.brokers.CanServe(id) {
+		s.latest = s.latest.apply(shutDown, id)
+		s.emit(id, "starts a controlled shutdown")
+	}
+	s.restart(id, restartCleanly)
+	s.emit(id, "restarts with its whole log")
+}
+
+func (s *stepper) restart(id int32, op operation) {
+	s.latest = s.latest.apply(op, id)
+	s.node(id).tracker = nil
+	s.enter(id, s.latest)
+	if int8(id) == s.streamer {
+		s.stream.disconnect()
+	}
+}
+
+// operate has the steps of an operator.
+func (s *stepper) operate() {
+	v := s.latest
+	for _, id := range v.state.ISR {
+		if s.preferred > 0 && id != v.state.Leader {
+			s.latest = v.apply(electPreferred, id)
+			s.emit(id, "is made the preferred leader")
+		}
+	}
+	for value := int8(1); value <= brokers; value++ {
+		if s.raises > 0 && value == v.minISR+1 || s.lowers > 0 && value == v.minISR-1 {
+			s.latest = v.apply(setMinISR, int32(value))
+			s.emit(operator, "changes min.insync.replicas")
+		}
+	}
+	for replicas := int32(0); s.moves > 0 && replicas < 1<<brokers; replicas++ {
+		s.latest = v.apply(reassign, replicas)
+		s.emit(operator, "starts or cancels a reassignment")
 	}
 }

@@ -4,21 +4,10 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Unknown stands for an offset or a broker epoch that the leader has not learned.
 const Unknown = -1
-
-// State is a partition's registration in the metadata. Its slices are never modified.
-type State struct {
-	Replicas, ISR, Adding, Removing []int32
-	ELR                             []int32 // includes the replicas that have just left the ISR, until the metadata decides
-	Leader                          int32
-	LeaderEpoch, PartitionEpoch     int32
-	Directory                       uuid.UUID // of this broker's replica
-}
 
 // Input is what a Tracker needs to know of its surroundings, at the moment of one call.
 type Input struct {
