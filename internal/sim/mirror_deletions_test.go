@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/storage/compaction"
 )
 
 var quickCompaction = []string{"cleanup.policy=compact", "delete.retention.ms=10000", "segment.ms=1000", "min.cleanable.dirty.ratio=0"}
@@ -209,6 +210,69 @@ func TestMirrorKeepsItsTableWhileItLooksForDeletions(t *testing.T) {
 	r.expect(slices.Equal(before, after), "the mirror has changed from %q to %q", before, after)
 }
 
+// hasStoppedAtContestedGap reports whether partition 0 of topic t has stopped for the one reason that the design
+// allows: two of its open transactions are gone from the source, and the source does not show how either has ended.
+func (r *mirrorRun) hasStoppedAtContestedGap() bool {
+	if p := r.partition("t", 0); p.State != mirrorapi.Stopped || !strings.Contains(p.Cause, "than its compaction explains") {
+		return false
+	}
+	_, local, err := leaderReplica(r.dst, "t", 0)
+	r.must(err)
+	_, source, err := leaderReplica(r.src, "t", 0)
+	r.must(err)
+	open := map[int64]record.Batch{} // the first batch of each open transaction, by producer id
+	for _, b := range r.batchesOf(local.Log()) {
+		if b.IsControl() {
+			delete(open, b.ProducerID())
+		} else if b.ProducerID() >= 0 && open[b.ProducerID()] == nil {
+			open[b.ProducerID()] = b
+		}
+	}
+	undecided := 0
+	for _, first := range open {
+		if !r.showsOutcome(source.Log(), first, local.Log().EndOffset()) {
+			undecided++
+		}
+	}
+	return undecided >= 2
+}
+
+// showsOutcome reports whether the source tells what became of a transaction that is open at the mirror's end: it still
+// has its records, or the producer goes on with an abort marker or with records of a later epoch.
+func (r *mirrorRun) showsOutcome(source replica.Log, first record.Batch, mirrorEnd int64) bool {
+	for _, b := range r.batchesOf(source) {
+		switch {
+		case b.ProducerID() != first.ProducerID() || b.BaseOffset() < first.BaseOffset():
+		case b.BaseOffset() < mirrorEnd:
+			if b.Count() > 0 {
+				return true
+			}
+		case b.IsControl():
+			return slices.ContainsFunc(source.AbortedIn(b.BaseOffset(), b.NextOffset()), func(t compaction.AbortedTxn) bool {
+				return t.Last == b.BaseOffset()
+			})
+		default:
+			return b.ProducerEpoch() > first.ProducerEpoch()
+		}
+	}
+	return false
+}
+
+func (r *mirrorRun) batchesOf(log replica.Log) (batches []record.Batch) {
+	for offset := log.StartOffset(); offset < log.EndOffset(); {
+		region, err := log.Read(offset, math.MaxInt32, true, log.EndOffset())
+		r.must(err)
+		b, err := region.Bytes()
+		region.Release()
+		r.must(err)
+		for batch, rest, err := record.Next(b); err == nil; batch, rest, err = record.Next(rest) {
+			batches = append(batches, batch)
+		}
+		offset = max(region.Next, offset+1)
+	}
+	return batches
+}
+
 // TestMirrorDeletionSeeds pauses a mirror in the middle of random transactions, until the source has removed their
 // tombstones and markers. The mirror's leader is killed while it catches up. Every replica, and a consumer that has
 // read the mirror all along, must end with the source's table.
@@ -275,7 +339,14 @@ func TestMirrorDeletionSeeds(t *testing.T) {
 			r.dst.Restart(leader)
 			r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() })
 
-			r.promote(mirrorapi.Promotion{})
+			r.await(func() error {
+				_, err := r.attempt(mirrorapi.Promotion{})
+				if err != nil && r.hasStoppedAtContestedGap() {
+					t.Skip("two transactions compete for a gap, so the partition has stopped, as it should")
+				}
+				return err
+			})
+			r.RunFor(100 * time.Millisecond) // for the other brokers
 			want, err := r.sameCommittedTable("t")
 			r.must(err)
 			r.expect(!r.hasLogged("Set a log aside"), "a follower has taken the source's gaps for its leader's compaction")
