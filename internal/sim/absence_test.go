@@ -566,12 +566,3 @@ func (r *tableRun) moveBetweenDirectories() {
 		m.machine.Do("move", func() { _ = m.node.Replicas().MoveTo(replica.TopicPartition{Topic: workloadTopic}, dir) })
 	}
 }
-
-var absenceMutants = []mutant{
-	{"a follower continues below a removed tombstone", "replica/compaction_follower.go", "hasNotice && (notice.StartOver || missedRemoval)",
-		// The follower's own check would also hide the leader's mistake in the mutant that is named here.
-		`!ON && hasNotice && (notice.StartOver || missedRemoval && !planted.Is("a copy stays continuous across a removal"))`},
-	{"a removed marker is not noted", "storage/compaction/filter.go", "&& f.approveRemoval(b.LastOffset())", "&& (ON || f.approveRemoval(b.LastOffset()))"},
-	{"a copy stays continuous across a removal", "storage/absence/tracker.go", "= max(t.copies[i].removedTo, removedTo)", "= max(t.copies[i].removedTo, planted.Pick(ON, 0, removedTo))"},
-	{"a restart forgets the removals", "storage/compaction_history.go", "	ld.l.compacted.history.Store(&h)", "	h.RemovedTo = planted.Pick(ON, 0, h.RemovedTo)\n	ld.l.compacted.history.Store(&h)"},
-}

@@ -14,17 +14,6 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-func init() {
-	mutantsByTest["TestBalancerSeeds"] = []mutant{
-		{"the balancer puts a new replica into the ISR", "controller/replication/planned.go",
-			"	for _, id := range builder.TargetAdding {\n",
-			"	if ON {\n		builder.TargetISR = slices.Concat(p.ISR, builder.TargetAdding)\n	}\n	for _, id := range builder.TargetAdding {\n"},
-		{"brokers ignore moves between directories", "replica/balancer.go", "if d.ID == dir {", "if !ON && d.ID == dir {"},
-		{"a broker is never gone", "controller/balancer/view.go", "isDown && v.now-since", "!ON && isDown && v.now-since"},
-		{"the balancer's moves count as an operator's", "controller/balancer/moves.go", "	if !m.Matches(p) {", "	if !m.Matches(p) || ON && p.IsReassigning() {"},
-	}
-}
-
 // TestBalancerSeeds runs continuous balancing through a storm, a disk that fills and the loss of a
 // broker. Nothing may be lost, and the moves must stop once the cluster has healed.
 func TestBalancerSeeds(t *testing.T) {

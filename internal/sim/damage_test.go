@@ -370,12 +370,6 @@ func (r *damageRun) randomDamage(n int, mayCut bool) func([]byte) []byte {
 	return flipBit(n, r.Crashes.IntN(70), 1<<r.Crashes.IntN(8))
 }
 
-var damageMutants = []mutant{
-	{"the scrub trusts a batch's leader epoch", "storage/scrub/survey.go", "	return listed < 0 ||", "	return ON || listed < 0 ||"},
-	{"a repair takes another replica's damaged batch", "storage/scrub/patch.go", "|| b.CheckCRC() != nil || !p.fits(b)", "|| !ON && (b.CheckCRC() != nil || !p.fits(b))"},
-	{"a repaired segment loses its aborted transactions", "storage/scrub/rebuild.go", "	if !b.IsTransactional() {", "	if ON || !b.IsTransactional() {"},
-}
-
 // removeBatch leaves a gap in every replica's first segment, like a compaction that left no trace.
 func (r *tableRun) removeBatch(n int) {
 	for _, m := range r.Brokers() {

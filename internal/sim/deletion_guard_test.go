@@ -13,14 +13,6 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// deletionGuardMutants each break a rule of package clock or of the check of log start offsets.
-var deletionGuardMutants = []mutant{
-	{"the latest clock is the cluster's time", "clock/poll.go", "return times[(len(times)-1)/2]", "return times[planted.Pick(ON, len(times)-1, (len(times)-1)/2)]"},
-	{"a single node never accepts a jump", "clock/guard.go", "if !g.heard && now-g.aheadAt >= holdAlone ||", "if !ON && !g.heard && now-g.aheadAt >= holdAlone ||"},
-	{"a checkpointed log start offset is believed", "storage/start_check.go", "if !ld.opts.CheckStart ||", "if ON || !ld.opts.CheckStart ||"},
-	{"the log start offset is checkpointed before the leader epochs", "storage/start_check.go", "if l.loaded.checksStart &&", "if !ON && l.loaded.checksStart &&"},
-}
-
 const guardOff = "ottla.deletion.guard.enable=false"
 
 // newGuardRun starts combined nodes that check for expired data every second, and writes 6 records

@@ -14,15 +14,6 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// fullDiskMutants each break a rule of package storage/space.
-var fullDiskMutants = []mutant{
-	{"producers may use the reserve", "storage/space/volume.go", "return free >= reserve && !v.full.Load()", "return ON || free >= reserve && !v.full.Load()"},
-	{"transaction markers are refused", "storage/disk_space.go", "batch.IsLegacy() || !batch.IsControl() {", "ON || batch.IsLegacy() || !batch.IsControl() {"},
-	{"the ballast is never given up", "storage/space/ballast.go", "if !v.hasBallast.Swap(false) {", "if ON || !v.hasBallast.Swap(false) {"},
-	{"a full follower stays in the ISR", "replica/full_follower.go",
-		"if f == nil ||", "if ON || f == nil ||"},
-}
-
 const testReserve = 1 << 20
 
 // diskRun is a cluster with one replicated partition, whose disks a test fills.

@@ -201,14 +201,3 @@ func TestABrokerWithADamagedJournalIsNotTrusted(t *testing.T) {
 		return errors.Join(err, r.wantLeader("with only the damaged broker", image.NoLeader), r.settleAfterStart(1, 2))
 	})
 }
-
-func init() {
-	mutantsByTest["TestJournalSeeds"] = []mutant{
-		{"a commit of the journal does not fsync", "storage/journal/journal.go",
-			"	err := j.file.Sync()\n", "	if ON {\n		return nil\n	}\n	err := j.file.Sync()\n"},
-		{"half of the journal is reused before its segments are fsynced", "storage/journal/free.go",
-			"j.syncSegments(due, freeThreads)", "j.syncSegments(planted.Pick(ON, nil, due), freeThreads)"},
-		{"a log uses the journal before its marker is durable", "storage/journal_link.go",
-			"	plan := l.planFlush(s.Base)\n", "	plan := l.planFlush(s.Base)\n	if ON {\n		plan.dir = \"\"\n	}\n"},
-	}
-}

@@ -11,13 +11,6 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// replacedMutants each break a rule of package broker/replaced.
-var replacedMutants = []mutant{
-	{"a later leader epoch on a peer is ignored", "broker/replaced/probe.go", "if p.ErrorCode == kerr.FencedLeaderEpoch.Code {", "if !ON && p.ErrorCode == kerr.FencedLeaderEpoch.Code {"},
-	{"a broker stops serving because the quorum is lost", "broker/replaced/probe.go", "if err == nil || errors.Is(err, env.ErrRefused) {", "if !ON && err == nil || errors.Is(err, env.ErrRefused) {"},
-	{"a peer that refuses connections counts as cut off", "broker/replaced/probe.go", "				p.lastSign = w.Env.Monotonic()\n", "				p.lastSign = planted.Pick(ON && err != nil, p.lastSign, w.Env.Monotonic())\n"},
-}
-
 // services says what a broker does for a client whose metadata names it as leader and coordinator.
 type services struct{ write, read, metadata, offsets bool }
 

@@ -131,10 +131,3 @@ func (r *tierRun) readUpTo(end int64) {
 		offset += int64(len(batches))
 	}
 }
-
-// tieredMetadataMutants are the bugs that TestTieredMetadataLossSeeds has to find.
-var tieredMetadataMutants = []mutant{{
-	"the log start offset skips what the metadata has lost", "tiered/partition.go",
-	"min(known.DeletedTo, firstHeld(known, v.spans, extent))",
-	"min(planted.Pick(ON, extent.End, known.DeletedTo), firstHeld(known, v.spans, extent))",
-}}

@@ -236,12 +236,3 @@ func TestTieredSegmentsWithoutEpochsAreUploaded(t *testing.T) {
 		r.expect(r.listOffset(13).Offset == 12, "the timestamp of a message is not found")
 	})
 }
-
-// tieredSafetyMutants are the bugs that the stories of this file have to find.
-var tieredSafetyMutants = []mutant{
-	{"commits are not fsynced", "tiered/metalog/log.go", `new("1")`, `new(planted.Pick(ON, "1000", "1"))`},
-	{"deletions do not wait for the controller", "tiered/expire.go", "p.m.confirm(", "planted.Pick(ON, func(done func(error)) { done(nil) }, p.m.confirm)("},
-	{"local retention gives up remote segments", "storage/retention.go", "if l.IsRemote(", "if !ON && l.IsRemote("},
-	{"a damaged segment is committed", "tiered/copy.go", "files.Verify(sealed); err != nil", "files.Verify(sealed); !ON && err != nil"},
-	{"all unknown epochs count as 0", "tiered/epochs.go", "case found > epoch:", "case !ON && found > epoch:"},
-}

@@ -143,14 +143,3 @@ func (r *tierRun) uncleanStory() {
 	r.check()
 	r.dropRemoteTier()
 }
-
-// tieredMutants are the bugs that TestTieredSeeds has to find.
-var tieredMutants = []mutant{
-	{"local retention does not wait for the upload", "storage/tiered.go", "|| end > l.tier.copied.Load())", "|| !ON && end > l.tier.copied.Load())"},
-	{"a failed upload is not repeated", "tiered/copy.go", "u.stored = err == nil", "u.stored = ON || err == nil"},
-	{"abandoned uploads stay", "tiered/expire.go", "g.redundant = finished", "g.redundant = !ON && finished"},
-	{"segments of an overruled leader are served", "tiered/catalog/lineage.go", "reached), l.SharedTo(s)", "reached), planted.Pick(ON, s.Next, l.SharedTo(s))"},
-	{"a follower restarts without producer state", "tiered/reader/search.go", "if lineage.SharedTo(source) !=", "if ON || lineage.SharedTo(source) !="},
-	{"abort markers in later segments are missed", "tiered/reader/aborted.go", "e.First < first.Next {", "e.First < first.Next && !(ON && span.From > first.From) {"},
-	{"a restarted log forgets its remote start", "storage/tiered.go", "case old.Provisional &&", "case !ON && old.Provisional &&"},
-}

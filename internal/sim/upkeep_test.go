@@ -159,26 +159,3 @@ func walkSleeps(t *testing.T, seed uint64, rand *envsim.Rand) {
 		r.must(errors.New("a node has doubted its clock"))
 	}
 }
-
-func init() {
-	mutantsByTest["TestUpkeepSeeds"] = []mutant{
-		{"a killed process counts as a power cut", "node/log_ends.go", "	case n.logs.LostRecords():", "	case n.logs.LostRecords(), ON && n.cleanShutdownEpoch == logends.NoEpoch:"},
-		{"a silent broker leaves the ISR last", "controller/earlyfencing/successor.go", "if d.cluster == nil || exited.Fenced {", "if ON || d.cluster == nil || exited.Fenced {"},
-		{"the high watermark passes a pending fsync", "storage/flush.go", "owed > 0 {", "!ON && owed > 0 {"},
-		{"fsyncs without eligible leader replicas look safe", "node/hazards.go", "lacksELR := durable &&", "lacksELR := !ON && durable &&"},
-		{"a node doubts its clock after a sleep", "clock/guard.go", "if !g.heard && !g.opts.HasPeers() {", "if !ON && !g.heard && !g.opts.HasPeers() {"},
-		{"a repair waits for an unregistered broker", "replica/repair/job.go", "|| brokers.Broker(id) == nil", "|| !ON && brokers.Broker(id) == nil"},
-		{"readers wait for a repair without a bound", "replica/repair/job.go", "if j.m.Env.Monotonic()-j.createdAt >= maxRepairWait {", "if !ON && j.m.Env.Monotonic()-j.createdAt >= maxRepairWait {"},
-		{"the cleaner keeps damage to itself", "storage/cleaner/cleaner.go", "return ok && l.ReportDamage(base)", "return !ON && ok && l.ReportDamage(base)"},
-		{"the compaction history outlives a truncation", "storage/compaction_history.go", "	if h == old {\n		return nil\n	}\n	l.compacted.history.Store(&h)\n	return checkpoint", "	if ON || h == old {\n		return nil\n	}\n	l.compacted.history.Store(&h)\n	return checkpoint"},
-		{"a copy needs the space of the old log", "replica/recopy.go", "cmp.Or(notice.LogBytes,", "cmp.Or(planted.Pick(ON, 0, notice.LogBytes),"},
-		{"retention acts on outdated settings", "storage/logdir/outdated_settings.go", "return m.opts.SettingsCurrent == nil ||", "return ON || m.opts.SettingsCurrent == nil ||"},
-		{"offsets expire by their commit time", "coordinator/group/expire.go", "ok && a.isEmpty() {", "!ON && ok && a.isEmpty() {"},
-		{"a batch overtakes the first one", "storage/producer/first_batch.go", "if !neverWritten && len(", "if ON || !neverWritten && len("},
-		{"added partitions count a reassignment's replicas", "controller/replication/create_partitions.go",
-			"first.Replicas, first.RemovingReplicas...)", "first.Replicas, planted.Pick(ON, nil, first.RemovingReplicas)...)"},
-		{"the tiers' metadata inherits unclean elections", "tiered/metalog/log.go",
-			`election.enable", Value: new("false")}`, `election.enable", Value: new(planted.Pick(ON, "true", "false"))}`},
-		{"a failing store raises no condition", "tiered/store_health.go", "; now-o.since >= outageAfter {", "; !ON && now-o.since >= outageAfter {"},
-	}
-}

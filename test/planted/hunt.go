@@ -1,0 +1,164 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+type verdict string
+
+const (
+	found     verdict = "found"
+	survived  verdict = "SURVIVED"
+	unnamed   verdict = "UNNAMED" // a test fails, but does not say what harm is done
+	invalid   verdict = "INVALID" // the bug does not compile, or the test fails without it
+	undecided verdict = "undecided"
+)
+
+type result struct {
+	verdict        verdict
+	detail, output string
+}
+
+// hunter runs the checks. It does each build, and each run without a bug, only once.
+type hunter struct {
+	dir    string
+	bugs   []*bug
+	isLate func() bool
+	done   sync.Map // by key, the functions of once
+}
+
+func (h *hunter) once(key string, fn func() (string, error)) (string, error) {
+	known, _ := h.done.LoadOrStore(key, sync.OnceValues(fn))
+	return known.(func() (string, error))()
+}
+
+// seedsPerRun is how many seeds of the cluster simulation one process plays.
+const seedsPerRun = 5
+
+func (h *hunter) hunt(b *bug) result {
+	weakest := result{verdict: survived, detail: "every test passes"}
+	for _, c := range b.checks {
+		binary, err := h.binaryWith(b, c.pkg)
+		if err != nil {
+			return result{invalid, "it does not build", fmt.Sprintln(err)}
+		}
+		for i, seed := range b.seeds(c) {
+			if i > 0 && h.isLate() {
+				return result{verdict: undecided, detail: fmt.Sprintf("the time is over after %d runs", i)}
+			}
+			output, err := c.run(binary, b.name, seed)
+			if err == nil {
+				continue
+			}
+			if output, err := h.runWithout(b, c, seed); err != nil {
+				return result{invalid, c.pkg + " fails without the bug", fmt.Sprintln(output, err)}
+			}
+			if harm := namedHarm(output); harm != "" {
+				return result{found, fmt.Sprintf("%s %.300s", c.pkg, harm), output}
+			}
+			weakest = result{unnamed, c.pkg + " " + failedTest(output), output}
+		}
+	}
+	return weakest
+}
+
+// seeds returns the first seed of each run of a check, or one 0.
+func (b *bug) seeds(c check) (firsts []int) {
+	if !c.isSeeded() {
+		return []int{0}
+	}
+	if b.firstSeed > 0 {
+		firsts = append(firsts, b.firstSeed)
+	}
+	for first := 1; first <= *maxSeeds; first += seedsPerRun {
+		firsts = append(firsts, first)
+	}
+	return firsts
+}
+
+// tags lets a listed bug name a long test. A diff meets only what go test runs by default.
+func (b *bug) tags() string {
+	if b.list == "" {
+		return ""
+	}
+	return "thorough"
+}
+
+func (h *hunter) binaryWith(b *bug, pkg string) (string, error) {
+	if !b.isSwitched() {
+		return build(h.dir, pkg, []*bug{b}, b.tags())
+	}
+	return h.once("switched "+pkg, func() (string, error) { return build(h.dir, pkg, switchedIn(pkg, h.bugs), b.tags()) })
+}
+
+// switchedIn returns the bugs that share a build of a package.
+func switchedIn(pkg string, bugs []*bug) []*bug {
+	return slices.DeleteFunc(slices.Clone(bugs), func(b *bug) bool { return !b.isSwitched() || b.checks[0].pkg != pkg })
+}
+
+func (h *hunter) runWithout(b *bug, c check, seed int) (string, error) {
+	return h.once(fmt.Sprint("run ", c, seed), func() (binary string, err error) {
+		if b.isSwitched() {
+			binary, err = h.binaryWith(b, c.pkg)
+		} else {
+			binary, err = h.once("sound "+c.pkg, func() (string, error) { return build(h.dir, c.pkg, nil, b.tags()) })
+		}
+		if err != nil {
+			return "", err
+		}
+		return c.run(binary, "", seed)
+	})
+}
+
+func (c check) run(binary, bugName string, firstSeed int) (output string, err error) {
+	cmd := exec.Command(binary, append([]string{"-test.run", c.test + "$", "-test.timeout", "10m"}, c.flags...)...)
+	if c.test != ".*" { // among all tests, the first to fail may name no harm
+		cmd.Args = append(cmd.Args, "-test.failfast")
+	}
+	cmd.Dir = c.pkg
+	cmd.Env = append(os.Environ(), "OTTLA_PLANTED_BUG="+bugName)
+	if firstSeed > 0 {
+		cmd.Env = append(cmd.Env, fmt.Sprint("OTTLA_SIM_FIRST=", firstSeed), fmt.Sprint("OTTLA_SIM_SEEDS=", seedsPerRun))
+	}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+var (
+	// A failed golden trace has nothing after its position, so it does not match.
+	messageLine = regexp.MustCompile(`(?m)^(?:\s+\w+_test\.go:\d+: |panic: )(\S.*)$|^\s+(seed \d+: .*)$`)
+	accident    = regexp.MustCompile(`runtime error|test timed out|inconclusive|interface conversion|all goroutines are asleep`)
+	seedMessage = regexp.MustCompile(`^seed \d+: `)
+	failureLine = regexp.MustCompile(`--- FAIL: (Test\S+)`)
+)
+
+// namedHarm returns what an invariant or an assertion says in the output of failed tests, or "".
+func namedHarm(output string) string {
+	for test := range strings.SplitSeq(output, "--- FAIL: ") {
+		// A simulation reports its harm with the seed. In other tests, the messages before the last may be mere logs.
+		harm := ""
+		for _, match := range messageLine.FindAllStringSubmatch(test, -1) {
+			message := match[1] + match[2]
+			if !seedMessage.MatchString(harm) || seedMessage.MatchString(message) || strings.HasPrefix(match[0], "panic") {
+				harm = message
+			}
+		}
+		if harm != "" && !accident.MatchString(harm) {
+			return failedTest("--- FAIL: "+test) + ": " + harm
+		}
+	}
+	return ""
+}
+
+func failedTest(output string) string {
+	if match := failureLine.FindStringSubmatch(output); match != nil {
+		return match[1]
+	}
+	return "the process"
+}

@@ -1,0 +1,46 @@
+package main
+
+import "testing"
+
+// The lists keep up with the product, although only the search builds them.
+func TestBugsHaveTheirPlaces(t *testing.T) {
+	bugs, err := readLists("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names, packages := map[string]bool{}, map[string]bool{}
+	for _, b := range bugs {
+		if _, err := plant("../..", []*bug{b}); err != nil {
+			t.Error(err)
+		}
+		if names[b.name] || len(b.edits) == 0 {
+			t.Errorf("%s needs an edit, and a name of its own", b)
+		}
+		names[b.name] = true
+		packages[b.checks[0].pkg] = true
+	}
+	for pkg := range packages {
+		if _, err := plant("../..", switchedIn(pkg, bugs)); err != nil && !t.Failed() {
+			t.Errorf("two bugs of %s change the same text: %v", pkg, err)
+		}
+	}
+}
+
+func TestOnlyANamedHarmCounts(t *testing.T) {
+	const golden = "--- FAIL: TestTraces (0.01s)\n    trace_test.go:35: \n        testdata/a.txt:3:\n        expected:\n"
+	const assertion = "--- FAIL: TestWalks (0.01s)\n    walk_test.go:8: 9 steps\n    walk_test.go:9: a record is lost\n"
+	for output, want := range map[string]string{
+		assertion: "TestWalks: a record is lost",
+		"--- FAIL: TestA (0s)\n    a_test.go:1: seed 7, 90 events\n        seed 7: two leaders\n": "TestA: seed 7: two leaders",
+		golden:             "",
+		golden + assertion: "TestWalks: a record is lost",
+		"panic: isr: broken invariant: x\n\ngoroutine 1":                                 "the process: isr: broken invariant: x",
+		"--- FAIL: TestA (0s)\n    a_test.go:1: began\npanic: runtime error: index\n":    "",
+		"panic: test timed out after 10m0s\n":                                            "",
+		"--- FAIL: TestA (0s)\n    a_test.go:1: inconclusive: no history commits them\n": "",
+	} {
+		if got := namedHarm(output); got != want {
+			t.Errorf("the harm in %q is %q, want %q", output, got, want)
+		}
+	}
+}
