@@ -37,7 +37,6 @@ type bench struct {
 	other        *beside.Kind // the binary of -other
 	dir          string
 	out          *beside.Figures
-	results      results
 
 	near, far *zones.Host
 	source    *node   // Kafka, started on first use
@@ -81,7 +80,6 @@ func (b *bench) measure(ctx context.Context) (failures error) {
 // add reports a figure.
 func (b *bench) add(name, unit string, value float64) {
 	b.out.Add(name, unit, 0, value)
-	b.results[name] = append(b.results[name], value)
 }
 
 // start starts a node that stopNodes ends, and waits until it serves clients.

@@ -33,7 +33,7 @@ var steps = map[string]func(*bench, context.Context) error{
 }
 
 func main() {
-	b := &bench{results: results{}}
+	b := &bench{}
 	b.steps = strings.Split(allSteps, ",")
 	flag.Func("steps", "what is measured (default "+allSteps+"); the step other needs -other", b.setSteps)
 	flag.Func("create", "more `flags` of ottla mirror create, such as '--connections 4'", func(s string) error {
@@ -64,7 +64,6 @@ func main() {
 		b.ottla, b.other, b.kafka, b.dir, b.out = kinds[0], kinds[1], kinds[len(kinds)-1], dir, out
 		return b.measure(ctx)
 	})
-	b.results.printTargets(b.idle)
 }
 
 func (o *options) setSteps(list string) error {

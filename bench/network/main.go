@@ -54,13 +54,11 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	all := results{}
 	beside.MainWithVariants(o.variants, func(dir string, k *beside.Kind, out *beside.Figures) error {
-		s := &system{options: o, kind: k, dir: dir, out: out, results: all}
+		s := &system{options: o, kind: k, dir: dir, out: out}
 		defer s.stopUnused(nil)
 		return s.measure(ctx)
 	})
-	all.printTargets(o)
 }
 
 func (o *options) setSteps(list string) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
-// The names of the figures that targets refer to.
+// The names of the figures.
 const (
 	plainTCPRate     = "plain TCP"
 	throughputRate   = "one partition, RF 3, acks=all"

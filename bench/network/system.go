@@ -15,10 +15,9 @@ import (
 // system is one column of the output.
 type system struct {
 	*options
-	kind    *beside.Kind
-	dir     string
-	out     *beside.Figures
-	results results
+	kind *beside.Kind
+	dir  string
+	out  *beside.Figures
 
 	clusters map[layout]*cluster // started on first use
 }
@@ -36,7 +35,7 @@ type job struct {
 	roundTrip time.Duration
 }
 
-// The least numbers of rounds on loopback, where the target is close to the noise.
+// The least numbers of rounds on loopback, where the differences are close to the noise.
 const loopbackRounds, loopbackBulkRounds = 15, 5
 
 // jobs lists the selected measurements. The steps that leave many partitions or a sick node behind
@@ -161,8 +160,6 @@ func (s *system) limit() limit { return limit{s.window, s.megabytes} }
 // add reports a figure.
 func (s *system) add(name, unit string, value float64) {
 	s.out.Add(name, unit, 0, value)
-	key := result{s.kind.Name, name}
-	s.results[key] = append(s.results[key], value)
 }
 
 // at is the name of a figure at a round trip.
