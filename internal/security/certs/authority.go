@@ -30,7 +30,12 @@ func NewAuthority(notAfter time.Time) (*Authority, error) {
 		Subject: pkix.Name{CommonName: "Ottla development CA"}, NotAfter: notAfter,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}}
-	a.PEM, err = a.sign(a.certificate, key)
+	if a.PEM, err = a.sign(a.certificate, key); err != nil {
+		return nil, err
+	}
+	// Only the signed certificate has the key identifier, which strict clients demand in those it issues.
+	signed, _ := pem.Decode(a.PEM)
+	a.certificate, err = x509.ParseCertificate(signed.Bytes)
 	return a, err
 }
 
