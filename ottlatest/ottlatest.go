@@ -107,7 +107,7 @@ func (c *Cluster) ActiveController() *Node {
 	var found *Node
 	c.check(c.retry("find the active controller", func() error {
 		for _, n := range c.Controllers() {
-			if id, ok := n.n.Leader(); ok && id == n.ID() && n.isResponsive() {
+			if n.n == c.c.QuorumLeader() && n.isResponsive() {
 				found = n
 				return nil
 			}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/cluster"
@@ -59,13 +58,7 @@ func Allow(user, operation string, r Resource) Option { return withACL(acl.Allow
 func Deny(user, operation string, r Resource) Option { return withACL(acl.Deny, user, operation, r) }
 
 func withACL(permission int8, user, operation string, r Resource) Option {
-	b := acl.Binding{
-		ResourceType: r.resourceType, ResourceName: r.name, PatternType: acl.Literal,
-		Principal: "User:" + user, Host: "*", Operation: acl.ParseOperation(operation), Permission: permission,
-	}
-	if prefix, ok := strings.CutSuffix(r.name, "*"); ok && prefix != "" {
-		b.ResourceName, b.PatternType = prefix, acl.Prefixed
-	}
+	b := cluster.ACL(permission, user, acl.ParseOperation(operation), r.resourceType, r.name)
 	return func(o *options) {
 		if o.security.SASL, o.security.ACLs = true, true; !slices.Contains(o.acls, b) {
 			o.acls = append(o.acls, b)

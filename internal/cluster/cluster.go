@@ -62,6 +62,8 @@ type Cluster struct {
 	lab   *lab    // nil without Options.Lab
 	Nodes []*Node // brokers first
 
+	security Security // what the nodes' files have, which may be older than Options.Security
+
 	isMuted atomic.Bool // see MuteWarnings
 }
 
@@ -213,6 +215,9 @@ func (c *Cluster) load(fsys env.FS, isEarlierRun bool) (err error) {
 			return err
 		}
 		n.readAddresses()
+		if n == c.Nodes[0] {
+			c.security = storedSecurity(text)
+		}
 	}
 	return nil
 }

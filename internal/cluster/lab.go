@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,6 +40,7 @@ var actions = map[string][]string{
 type lab struct {
 	c     *Cluster
 	rules inject.Rules
+	token string // see console.Options.LabToken
 
 	mu       sync.Mutex
 	subjects map[int32]*subject
@@ -56,7 +58,7 @@ type subject struct {
 
 // newLab gives the nodes envs that can be frozen and killed.
 func newLab(c *Cluster) *lab {
-	l := &lab{c: c, subjects: map[int32]*subject{}}
+	l := &lab{c: c, token: rand.Text(), subjects: map[int32]*subject{}}
 	for _, n := range c.Nodes {
 		l.subjects[n.ID] = &subject{state: running}
 	}
@@ -80,7 +82,7 @@ func newLab(c *Cluster) *lab {
 // OpenConsole opens the console of a started cluster with Options.Lab. It outlives each node, and
 // must be closed before the cluster.
 func (c *Cluster) OpenConsole(listener string) (*console.Console, error) {
-	return console.Open(console.Options{Listener: listener, Node: c.lab.bestView, Lab: c.lab})
+	return console.Open(console.Options{Listener: listener, Node: c.lab.bestView, Lab: c.lab, LabToken: c.lab.token})
 }
 
 // bestView returns a node that runs, a broker if possible; without one, the last that did.
@@ -143,8 +145,11 @@ func (l *lab) Do(id int32, action string) error {
 		s.env.FillDisk()
 		s.state = diskFull
 		go n.CheckDiskSpace()
-	case "thaw", "reconnect", "heal disk":
+	case "thaw", "reconnect":
 		s.heal()
+	case "heal disk":
+		s.heal()
+		go n.CheckDiskSpace()
 	case "corrupt":
 		return n.corruptAny()
 	case "stop":

@@ -31,10 +31,13 @@ func (l *lab) Leader(topic string, partition int32) (int32, error) {
 func (l *lab) ActiveController() (int32, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, n := range l.c.Nodes {
-		if id, ok := n.Leader(); ok && id == n.ID && l.isResponsive(id) {
-			return id, nil
-		}
+	return l.activeController()
+}
+
+// activeController needs mu.
+func (l *lab) activeController() (int32, error) {
+	if n := l.c.QuorumLeader(); n != nil && l.isResponsive(n.ID) {
+		return n.ID, nil
 	}
 	return 0, fmt.Errorf("the quorum has %w", console.ErrNoLeader)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/console"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/monitor"
+	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -182,16 +183,30 @@ func (n *Node) Running() bool {
 	return n.life != nil
 }
 
-// Leader is the id of the controller that leads the quorum as this node knows it; false if it knows none, or does not run.
-func (n *Node) Leader() (int32, bool) {
+// QuorumLeader returns the node that leads the highest epoch with a known leader, or nil. A deposed
+// leader takes a moment to learn of its successor.
+func (c *Cluster) QuorumLeader() (leader *Node) {
+	newest := int32(-1)
+	for _, n := range c.Nodes {
+		known := n.leaderAndEpoch()
+		if known.LeaderID >= 0 && known.Epoch > newest {
+			newest, leader = known.Epoch, nil
+		}
+		if known.LeaderID == n.ID && known.Epoch == newest {
+			leader = n
+		}
+	}
+	return leader
+}
+
+func (n *Node) leaderAndEpoch() raft.LeaderAndEpoch {
 	n.mu.Lock()
 	l := n.life
 	n.mu.Unlock()
 	if l == nil {
-		return 0, false
+		return raft.LeaderAndEpoch{LeaderID: -1}
 	}
-	id := l.node.Quorum().LeaderAndEpoch().LeaderID
-	return id, id >= 0
+	return l.node.Quorum().LeaderAndEpoch()
 }
 
 // CheckDiskSpace makes a running node measure its free disk space now.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/memnet"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security/certs"
 )
@@ -141,9 +143,61 @@ func (p *plan) addSASL() (string, error) {
 	return "sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=" + kafkaSecurity + "scram.ScramLoginModule " + login + ";\n", nil
 }
 
-// ClientFile returns the path of the properties with which SuperUser connects; empty without security.
+// The lines of a node's properties that secure has written.
+var (
+	storedProtocol = regexp.MustCompile(`(?m)^listeners=(\w+)://`)
+	storedUser     = regexp.MustCompile(` "user_([^"]+)"="([^"]+)"`)
+)
+
+// storedSecurity reads the first broker's properties.
+func storedSecurity(properties []byte) (s Security) {
+	if match := storedProtocol.FindSubmatch(properties); match != nil {
+		s.TLS = bytes.HasSuffix(match[1], []byte(config.SSL))
+		s.SASL = bytes.HasPrefix(match[1], []byte("SASL"))
+	}
+	s.ACLs = bytes.Contains(properties, []byte("\nauthorizer.class.name="))
+	s.Users = map[string]string{}
+	for _, match := range storedUser.FindAllSubmatch(properties, -1) {
+		s.Users[string(match[1])] = string(match[2])
+	}
+	return s
+}
+
+// CheckSecurity refuses a cluster from an earlier run that lacks a part of Options.Security.
+func (c *Cluster) CheckSecurity() error {
+	lacks := func(part string) error {
+		return fmt.Errorf("%s holds a cluster without %s: name another directory", c.o.Dir, part)
+	}
+	want := c.o.Security
+	if want.TLS && !c.security.TLS {
+		return lacks("TLS")
+	}
+	if want.ACLs && (!c.security.ACLs || !c.security.SASL) {
+		return lacks("ACLs")
+	}
+	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
+		if c.security.Users[name] != want.Users[name] {
+			return lacks("that password for the user " + name)
+		}
+	}
+	return nil
+}
+
+// ACL returns a binding for a user on all hosts. A name that ends in * is a prefix.
+func ACL(permission int8, user string, operation, resourceType int8, name string) acl.Binding {
+	b := acl.Binding{
+		ResourceType: resourceType, ResourceName: name, PatternType: acl.Literal,
+		Principal: "User:" + user, Host: "*", Operation: operation, Permission: permission,
+	}
+	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+		b.ResourceName, b.PatternType = prefix, acl.Prefixed
+	}
+	return b
+}
+
+// ClientFile returns the path of the properties with which SuperUser connects; empty without Security.
 func (c *Cluster) ClientFile() string {
-	if c.Nodes[0].cfg.String("security.inter.broker.protocol") == config.Plaintext {
+	if c.security.protocol() == config.Plaintext {
 		return ""
 	}
 	return filepath.Join(c.o.Dir, clientFile)

@@ -49,6 +49,10 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 	f.String("host", "", "the `name` by which containers or other machines reach this one; each broker gets a second listener for them")
 	f.String("bind", "", "the IP `address` of the listeners of --host (default: all; without --secure, they admit anybody)")
 	f.Bool("secure", false, "use TLS, SASL and ACLs, with generated certificates, and write a properties file for clients")
+	f.Bool("tls", false, "use TLS, with generated certificates")
+	f.StringArray("user", nil, "a user for SASL PLAIN and SCRAM, `name:password`; may be repeated. With any user, clients must log in")
+	f.StringArray("allow", nil, "an ACL, `user:operation:type:name` as in alice:Write:topic:orders; may be repeated. With any ACL, all else is denied")
+	f.StringArray("deny", nil, "an ACL that overrides --allow, `user:operation:type:name`; may be repeated")
 	f.StringArray("override", nil, "a setting for all nodes, `key=value`; may be repeated. A new --data stores it; an existing one applies it to this run")
 	f.StringArray("topic", nil, "a topic to create unless it exists, `name[:partitions[:replicas]]`; may be repeated")
 	f.Bool("json", false, "print only one line of JSON with the addresses, when the cluster and its topics are ready")
@@ -73,6 +77,10 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 		return err
 	}
 	topics, err := parseTopics(command.Texts(cmd, "topic"))
+	if err != nil {
+		return err
+	}
+	acls, err := parseACLs(cmd)
 	if err != nil {
 		return err
 	}
@@ -119,6 +127,9 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	}
 	hasStarted := false
 	defer func() { closeCluster(c, kept, hasStarted) }()
+	if err := c.CheckSecurity(); err != nil {
+		return clusterError(err)
+	}
 	for _, n := range c.Nodes {
 		if loggers[n.ID], err = outputs.logger(n.Config()); err != nil {
 			return clusterError(err)
@@ -130,11 +141,12 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	}
 	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, startDeadline, func(consoleURL string) error {
 		hasStarted = true
-		if err := createTopics(ctx, s, c, topics); err != nil {
+		if err := prepareCluster(ctx, c, topics, acls); err != nil {
 			return err
 		}
 		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON || isFixture(cmd) {
-			return printAddresses(s.Out, c, consoleURL)
+			_, err := s.Out.Write(c.Describe(consoleURL))
+			return err
 		}
 		describeCluster(s, c, kept, time.Since(began), consoleURL)
 		return nil
@@ -203,8 +215,9 @@ func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	if isFixture(cmd) {
 		applyFixtureDefaults(cmd, &o)
 	}
-	if secure, _ := f.GetBool("secure"); secure {
-		o.Security = cluster.Security{TLS: true, SASL: true, ACLs: true}
+	var err error
+	if o.Security, err = clusterSecurity(cmd); err != nil {
+		return o, err
 	}
 	overrides, _ := f.GetStringArray("override")
 	var problems []error

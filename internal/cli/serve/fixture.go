@@ -2,10 +2,7 @@ package serve
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -13,12 +10,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cluster"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
 // fixtureStartTimeout ends a start that cannot succeed, because nobody watches a fixture's log.
@@ -75,47 +70,20 @@ func parseTopics(values []string) (topics []initialTopic, err error) {
 	return topics, nil
 }
 
-// createTopics creates the topics that do not exist yet, and waits until every broker knows the
-// leaders of all of them.
-func createTopics(ctx context.Context, s *command.Streams, c *cluster.Cluster, topics []initialTopic) (err error) {
-	if len(topics) == 0 {
-		return nil
-	}
-	var properties map[string]string
-	if path := c.ClientFile(); path != "" {
-		if properties, err = admin.ReadProperties(path); err != nil {
-			return err
-		}
-	}
-	client, err := admin.New(s, c.BootstrapServers(), properties)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
+// prepareCluster creates the ACLs, and the topics that do not exist yet.
+func prepareCluster(ctx context.Context, c *cluster.Cluster, topics []initialTopic, acls []acl.Binding) error {
+	setup := c.NewSetup()
+	defer setup.Close()
 	for _, t := range topics {
-		result, err := client.Kadm().CreateTopic(ctx, t.partitions, t.replicas, nil, t.name)
-		switch {
-		case err == nil:
-		case errors.Is(err, kerr.TopicAlreadyExists):
-			t.warnIfDifferent(c.Nodes[0])
-		case result.ErrMessage != "":
-			return fmt.Errorf("--topic %s: %s", t.name, result.ErrMessage)
-		default:
+		existed, err := setup.CreateTopic(ctx, t.name, t.partitions, t.replicas)
+		if err != nil {
 			return fmt.Errorf("--topic %s: %w", t.name, err)
 		}
-	}
-	for _, n := range c.Nodes {
-		for n.Addr != "" && !knowsLeaders(ctx, client, n.ID, topics) {
-			select {
-			case <-ctx.Done():
-				return fmt.Errorf("wait for broker %d to learn the leaders of the topics: %w", n.ID, ctx.Err())
-			case <-time.After(5 * time.Millisecond):
-			}
+		if existed {
+			t.warnIfDifferent(c.Nodes[0])
 		}
 	}
-	return nil
+	return createACLs(ctx, setup, acls)
 }
 
 // warnIfDifferent compares the flag with the topic that an earlier run has created.
@@ -129,41 +97,6 @@ func (t initialTopic) warnIfDifferent(n *cluster.Node) {
 		n.Inspector().Node().Env().Logger().Warn("An existing topic differs from --topic and stays as it is; change it with ottla topics",
 			"topic", t.name, "partitions", partitions, "replicas", replicas)
 	}
-}
-
-func knowsLeaders(ctx context.Context, client *admin.Client, brokerID int32, topics []initialTopic) bool {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	for _, t := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t.name})
-	}
-	resp, err := req.RequestWith(ctx, client.Routed().Broker(int(brokerID)))
-	leaderless := func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 }
-	return err == nil && !slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
-		return t.ErrorCode != 0 || slices.ContainsFunc(t.Partitions, leaderless)
-	})
-}
-
-// printAddresses writes the line of --json.
-func printAddresses(w io.Writer, c *cluster.Cluster, consoleURL string) error {
-	type node struct {
-		ID         int32  `json:"id"`
-		Broker     string `json:"broker,omitempty"`
-		Controller string `json:"controller,omitempty"`
-		HTTP       string `json:"http,omitempty"`
-	}
-	var nodes []node
-	for _, n := range c.Nodes {
-		nodes = append(nodes, node{n.ID, n.Addr, n.ControllerAddr, n.HTTP()})
-	}
-	return json.NewEncoder(w).Encode(struct {
-		BootstrapServers string `json:"bootstrapServers"`
-		Nodes            []node `json:"nodes"`
-		Dir              string `json:"dir"`
-		Console          string `json:"console,omitempty"`
-		ClientConfig     string `json:"clientConfig,omitempty"`
-		Remote           string `json:"remoteBootstrapServers,omitempty"`
-	}{c.BootstrapServers(), nodes, c.Dir(), consoleURL, c.ClientFile(), c.RemoteBootstrapServers()})
 }
 
 // untilParentExits returns a context that ends when the process gets another parent. It polls,

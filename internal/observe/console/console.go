@@ -43,6 +43,8 @@ type Options struct {
 	Node func() *inspect.Inspector
 	// Lab enables the lab page; it may be nil.
 	Lab Lab
+	// LabToken replaces the login in calls of the lab's API, for the program that has started the cluster.
+	LabToken string
 }
 
 // Console is an open console.

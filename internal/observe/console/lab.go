@@ -19,6 +19,11 @@ type Lab interface {
 	Inject(RequestFault) (id int, err error)
 	Faults() []LabFault
 	Remove(id int) (_ LabFault, found bool)
+
+	// CheckRecovered returns nil if all nodes run and all replicas are in sync, or else what is missing.
+	CheckRecovered() error
+	// Describe returns a line of JSON with the cluster's addresses and passwords.
+	Describe(consoleURL string) []byte
 }
 
 // ErrNoLeader is the error of a Lab for a partition or quorum that may soon have a leader again.

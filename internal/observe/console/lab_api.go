@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,9 +33,20 @@ func labFailure(status int, err error) labResult {
 
 func (r *request) isLabCall() bool { return r.http.Pattern == "POST /lab" && r.wantsJSON() }
 
+// LabURL returns the address at which the lab's API needs no login.
+func LabURL(consoleURL, token string) string { return consoleURL + "/lab.json?token=" + token }
+
+func (r *request) hasLabToken() bool {
+	token := r.c.o.LabToken
+	return token != "" && r.isLabCall() && subtle.ConstantTimeCompare([]byte(r.query.Get("token")), []byte(token)) == 1
+}
+
 // labCall serves the API. Unlike a page, it takes no snapshot, which would wait for frozen nodes.
 func (r *request) labCall() response {
 	r.identify()
+	if r.hasLabToken() && r.http.PostForm.Encode() == "action=describe" {
+		return response{status: http.StatusOK, contentType: "application/json", body: r.c.o.Lab.Describe(r.c.URL)}
+	}
 	result := r.actInLab()
 	body, err := json.Marshal(result)
 	if err != nil {
@@ -48,13 +60,19 @@ func (r *request) actInLab() labResult {
 	if r.c.o.Lab == nil {
 		return labResult{status: http.StatusNotFound, Error: noLab}
 	}
-	if p, denied := r.denied(acl.Alter, acl.ResourceCluster, acl.ClusterName); denied {
-		return labResult{status: p.status, Error: p.data.(failure).Error}
+	if !r.hasLabToken() {
+		if p, denied := r.denied(acl.Alter, acl.ResourceCluster, acl.ClusterName); denied {
+			return labResult{status: p.status, Error: p.data.(failure).Error}
+		}
 	}
 	form := newLabForm(r.http.PostForm)
 	switch action := form.text("action"); {
 	case action == "":
 		return labFailure(http.StatusBadRequest, errors.New("the field action is missing; send the fields as a URL-encoded form"))
+	case action == "describe":
+		return labFailure(http.StatusBadRequest, errors.New("describe needs the labUrl that ottla cluster --json has printed, and takes no fields"))
+	case action == "reset":
+		return r.resetLab(form)
 	case action == "inject":
 		return r.injectFault(form)
 	case action == "remove", action == "status" && form.has("id"):

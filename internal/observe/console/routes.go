@@ -132,6 +132,10 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 		return
 	}
 	r := &request{c: c, http: hr, ctx: hr.Context(), query: hr.URL.Query(), node: c.o.Node()}
+	if r.hasLabToken() {
+		c.send(w, r.labCall())
+		return
+	}
 	var err error
 	switch r.user, err = c.authenticate(r.node.Node(), hr); {
 	case errors.Is(err, errBusy):
