@@ -4,6 +4,7 @@ import (
 	"bytes"
 	_ "embed"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,9 @@ const (
 	module      = "github.com/ottla-io/ottla"
 	versionFile = "internal/cli/command/VERSION"
 	description = "Apache Kafka compatible broker, controller and tools in one binary"
+
+	// binaryLicense names the copyleft license of one library too. LICENSES has the permissive ones.
+	binaryLicense = "Apache-2.0 AND MPL-2.0"
 )
 
 // scripts lists the scripts of Kafka that the binary acts as. A test in internal/cli compares it
@@ -96,16 +100,24 @@ func (r release) compile(platform, work string) (*build, error) {
 
 var licenseName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice)(\.md|\.txt)?$`)
 
-// collectLicenses joins the licenses and notices of Go and of every module in the binary.
+// collectLicenses joins the licenses and notices of Go and of every module in the binary. A package
+// may have its own, in any directory up to its module's.
 func (b *build) collectLicenses() error {
-	list, err := b.goCommand("list", "-deps", "-f", "{{with .Module}}{{.Path}} {{.Dir}}{{else}}Go {{.Root}}{{end}}", "./cmd/ottla")
+	list, err := b.goCommand("list", "-deps", "-f", "{{with .Module}}{{.Path}}\t{{.Dir}}{{else}}Go\t{{.Root}}{{end}}\t{{.Dir}}", "./cmd/ottla")
 	if err != nil {
 		return err
 	}
+	dirs := map[string]string{} // by import path
+	for line := range strings.SplitSeq(list, "\n") {
+		fields := strings.Split(line, "\t")
+		name, root := fields[0], fields[1]
+		for dir := fields[2]; strings.HasPrefix(dir, root); dir = filepath.Dir(dir) {
+			dirs[name+strings.TrimPrefix(dir, root)] = dir
+		}
+	}
 	var all bytes.Buffer
-	for _, line := range slices.Compact(slices.Sorted(strings.SplitSeq(list, "\n"))) {
-		name, dir, _ := strings.Cut(line, " ")
-		entries, err := os.ReadDir(dir)
+	for _, name := range slices.Sorted(maps.Keys(dirs)) {
+		entries, err := os.ReadDir(dirs[name])
 		if err != nil {
 			return err
 		}
@@ -113,7 +125,7 @@ func (b *build) collectLicenses() error {
 			if e.IsDir() || !licenseName.MatchString(e.Name()) {
 				continue
 			}
-			text, err := os.ReadFile(filepath.Join(dir, e.Name()))
+			text, err := os.ReadFile(filepath.Join(dirs[name], e.Name()))
 			if err != nil {
 				return err
 			}

@@ -21,15 +21,12 @@ var debianPackages = []string{"base-files", "bash", "busybox", "libc6", "libtinf
 var debianFile = regexp.MustCompile(`^usr/(bin/(bash|busybox|nc\.traditional)|` +
 	`lib(64|/[^/]+-linux-gnu)?/(ld-linux[^/]*|lib(c|resolv|tinfo)\.so[.0-9]*)|share/(doc/[^/]+/copyright|common-licenses/.+))$`)
 
-func hasAPT() bool {
-	_, aptErr := exec.LookPath("apt-get")
-	_, dpkgErr := exec.LookPath("dpkg-deb")
-	return aptErr == nil && dpkgErr == nil
-}
-
 // downloadPackages fetches the packages for b's architecture from the machine's APT sources, whose
 // signatures APT checks. It keeps APT's state in b.work, so it needs no root and changes nothing.
 func (b *build) downloadPackages() ([]string, error) {
+	if _, err := exec.LookPath("dpkg-deb"); err != nil {
+		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
+	}
 	dir := filepath.Join(b.work, "apt")
 	if err := os.MkdirAll(filepath.Join(dir, "lists", "partial"), 0o755); err != nil {
 		return nil, err
@@ -44,7 +41,7 @@ func (b *build) downloadPackages() ([]string, error) {
 		}
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("apt-get %s: %w\n%s", action[0], err, out)
+			return nil, fmt.Errorf("%w: apt-get %s for %s: %w\n%s", errUnavailable, action[0], b.arch, err, out)
 		}
 	}
 	return filepath.Glob(filepath.Join(dir, "*.deb"))

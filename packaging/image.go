@@ -69,7 +69,7 @@ func (b *build) imageConfig() *v1.ConfigFile {
 				"org.opencontainers.image.description": description,
 				"org.opencontainers.image.version":     b.version,
 				"org.opencontainers.image.source":      "https://" + module,
-				"org.opencontainers.image.licenses":    "Apache-2.0",
+				"org.opencontainers.image.licenses":    binaryLicense,
 			},
 		},
 	}

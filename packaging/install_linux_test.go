@@ -10,7 +10,7 @@ import (
 )
 
 func TestUnknownPlatform(t *testing.T) {
-	err := run(t.TempDir(), []string{"linux/amd64", "linux"}, io.Discard)
+	err := run(t.TempDir(), []string{"linux/amd64", "linux"}, false, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), `unknown platform "linux"`) {
 		t.Errorf("got %v", err)
 	}

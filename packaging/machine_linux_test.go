@@ -30,7 +30,7 @@ var (
 			return err
 		}
 		*dist = host.work
-		return run(*dist, []string{"linux/" + host.arch}, io.Discard)
+		return run(*dist, []string{"linux/" + host.arch}, false, io.Discard)
 	})
 )
 

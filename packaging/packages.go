@@ -21,7 +21,7 @@ func (b *build) packageInfo(useradd string) *nfpm.Info {
 	return nfpm.WithDefaults(&nfpm.Info{
 		Name: "ottla", Version: b.version, Release: "1", Platform: b.os, Arch: b.arch, MTime: b.date,
 		Description: description, Section: "net", Priority: "optional",
-		Maintainer: "The Ottla project", Homepage: "https://" + module, License: "Apache-2.0",
+		Maintainer: "The Ottla project", Homepage: "https://" + module, License: binaryLicense,
 		Overridables: nfpm.Overridables{
 			Depends:  []string{useradd},
 			Contents: b.packageContents(),

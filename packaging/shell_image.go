@@ -83,7 +83,7 @@ func (b *build) writeShellImage(w io.Writer) error {
 		return err
 	}
 	config := b.imageConfig()
-	config.Config.Labels["org.opencontainers.image.licenses"] = "Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later AND LGPL-2.1-or-later AND X11"
+	config.Config.Labels["org.opencontainers.image.licenses"] = binaryLicense + " AND GPL-2.0-only AND GPL-3.0-or-later AND LGPL-2.1-or-later AND X11"
 	root := slices.Concat(shellEntries(), b.imageRoot(), debian)
 	return b.writeLayout(w, imageSpec{"ottla-shell", []string{b.version, confluentTag}, root, config})
 }

@@ -17,14 +17,21 @@ var wheelPlatforms = map[string][]string{
 	"darwin/arm64": {"macosx_12_0_arm64"},
 }
 
-const wheelMetadata = `Metadata-Version: 2.1
+const wheelMetadata = `Metadata-Version: 2.4
 Name: ottla
 Version: %s
 Summary: A real Kafka cluster for tests, without Docker or a JVM
-License: Apache-2.0
+License-Expression: ` + binaryLicense + `
+License-File: LICENSES
+License-File: NOTICE
+Project-URL: Source, https://` + module + `
 Classifier: Framework :: Pytest
 Classifier: Typing :: Typed
 Requires-Python: >=3.10
+Description-Content-Type: text/markdown
+
+The pytest fixture ottla_cluster starts a Kafka-compatible cluster for a test, and injects faults into it.
+The package also installs the ottla command. The [manual](https://` + module + `/blob/main/docs/fixtures.md) has examples.
 `
 
 const wheelEntryPoints = `[console_scripts]

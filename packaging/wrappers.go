@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 
+	"github.com/klauspost/compress/flate"
 	"github.com/klauspost/compress/zip"
 )
 
@@ -23,14 +24,15 @@ func (r release) wrappers(builds []*build) []artifact {
 	for _, b := range builds {
 		all = append(all, artifact{b.wheelName(), b.writeWheel}, artifact{b.npmName() + "-" + r.version + ".tgz", b.writeNPMBinary})
 	}
-	name := "ottla-" + r.version
-	all = append(all, artifact{name + ".tgz", r.writeNPM})
-	if _, err := exec.LookPath("mvn"); err != nil {
-		fmt.Fprintf(os.Stderr, "packaging: leaving out %s.jar, which needs Maven and a JDK\n", name)
-		return all
-	}
-	return append(all, artifact{name + ".pom", r.writePOM},
-		artifact{name + ".jar", func(w io.Writer) error { return r.writeJar(w, builds) }})
+	name, java := "ottla-"+r.version, newJavaBuild(r, builds)
+	return append(all,
+		artifact{name + ".tgz", r.writeNPM},
+		artifact{"ottla_" + r.version + "_npm_all.tgz", func(w io.Writer) error { return r.writeNPMBundle(w, builds) }},
+		artifact{"ottla_" + r.version + "_npm_registry.tgz", func(w io.Writer) error { return r.writeNPMForRegistry(w, builds) }},
+		artifact{name + ".pom", r.writePOM},
+		artifact{name + ".jar", java.writeJar},
+		artifact{name + "-sources.jar", java.writeSources},
+		artifact{name + "-javadoc.jar", java.writeJavadoc})
 }
 
 func (r release) withVersion(file string) ([]byte, error) {
@@ -61,19 +63,42 @@ func (e entry) contents() ([]byte, error) {
 func (r release) writeZip(w io.Writer, entries ...[]entry) error {
 	z := zip.NewWriter(w)
 	for _, e := range slices.Concat(entries...) {
-		data, err := e.contents()
-		if err != nil {
-			return err
-		}
-		header := &zip.FileHeader{Name: e.name, Method: zip.Deflate, Modified: r.date}
-		header.SetMode(fs.FileMode(cmp.Or(e.mode, 0o644)))
-		member, err := z.CreateHeader(header)
-		if err != nil {
-			return err
-		}
-		if _, err := member.Write(data); err != nil {
+		if err := r.writeZipMember(z, e); err != nil {
 			return err
 		}
 	}
 	return z.Close()
+}
+
+// writeZipMember compresses first, so that the header has the sizes. PyPI refuses a member whose
+// sizes follow in a data descriptor.
+func (r release) writeZipMember(z *zip.Writer, e entry) error {
+	const deflateVersion = 20
+	data, err := e.contents()
+	if err != nil {
+		return err
+	}
+	var compressed bytes.Buffer
+	deflater, err := flate.NewWriter(&compressed, flate.DefaultCompression)
+	if err != nil {
+		return err
+	}
+	if _, err := deflater.Write(data); err != nil {
+		return err
+	}
+	if err := deflater.Close(); err != nil {
+		return err
+	}
+	header := &zip.FileHeader{
+		Name: e.name, Method: zip.Deflate, CreatorVersion: deflateVersion, ReaderVersion: deflateVersion,
+		CRC32: crc32.ChecksumIEEE(data), CompressedSize64: uint64(compressed.Len()), UncompressedSize64: uint64(len(data)),
+	}
+	header.SetModTime(r.date) //nolint:staticcheck // CreateRaw ignores Modified
+	header.SetMode(fs.FileMode(cmp.Or(e.mode, 0o644)))
+	member, err := z.CreateRaw(header)
+	if err != nil {
+		return err
+	}
+	_, err = compressed.WriteTo(member)
+	return err
 }

@@ -31,10 +31,10 @@ const maven = `mvn -B "-Dmaven.repo.local=$TOOLS/repository" -Dottla.version=$VE
 var languages = []language{{
 	name: "python", tests: "python/tests",
 	install: `python3 -m venv venv
-		venv/bin/pip install --no-index --find-links "$DIST" ottla
+		venv/bin/pip install --no-index --find-links "$DIST" --only-binary ottla ottla
 		venv/bin/pip install pytest==9.2.0 pytest-xdist==3.9.0 confluent-kafka==2.16.2`,
 	version: "venv/bin/ottla version",
-	test:    "venv/bin/pytest --strict-markers -n 3", passed: "5 passed",
+	test:    "venv/bin/pytest --strict-markers -n 3", passed: "7 passed",
 	misbehave: "venv/bin/pytest -s misbehaving.py::test_",
 	timeStart: `venv/bin/python -c 'import time; began = time.monotonic(); import ottla
 with ottla.Cluster(topics={"orders": 3}): print((time.monotonic() - began) * 1000)'`,
@@ -44,16 +44,16 @@ with ottla.Cluster(topics={"orders": 3}): print((time.monotonic() - began) * 100
 		npm install --offline --save-dev "$DIST/ottla-$VERSION.tgz" "$DIST/` + host.npmName() + `-$VERSION.tgz"
 		npm install --no-audit kafkajs@2.2.4`,
 	version: "node_modules/.bin/ottla version",
-	test:    "node --test --test-concurrency=2 --test-reporter=tap *.test.mjs", passed: "# pass 6",
+	test:    "node --test --test-concurrency=2 --test-reporter=tap *.test.mjs", passed: "# pass 9",
 	misbehave: `sh -c 'exec node --test-name-pattern=$0 misbehaving.mjs' `,
 	timeStart: `node -e 'const began = Date.now()
 require("ottla").startCluster({ topics: { orders: 3 } }).then((c) => { console.log(Date.now() - began); c.close() })'`,
 }, {
 	name: "java", tests: "java/src/test",
 	install: `mv java/* src/test/java
-		` + maven + `install:install-file "-Dfile=$DIST/ottla-$VERSION.jar" "-DpomFile=$DIST/ottla-$VERSION.pom"`,
+		` + installJar,
 	test:      maven + "test -Djunit.jupiter.execution.parallel.enabled=true -Djunit.jupiter.execution.parallel.mode.default=concurrent",
-	passed:    "Tests run: 6, Failures: 0, Errors: 0, Skipped: 0",
+	passed:    "Tests run: 7, Failures: 0, Errors: 0, Skipped: 0",
 	misbehave: maven + "surefire:test -DforkCount=0 -Dtest=Misbehaving#",
 	timeStart: `echo 'class Start { public static void main(String[] args) { long began = System.nanoTime();
 try (var c = io.ottla.OttlaCluster.builder().topic("orders", 3).start()) { System.out.println((System.nanoTime() - began) / 1e6); }
@@ -69,7 +69,7 @@ func buildWrappers(t testing.TB) string {
 	}
 	b, err := host.compile(host.platform(), t.TempDir())
 	check(t, err)
-	check(t, writeArtifacts(b.work, b.wrappers([]*build{b}), io.Discard))
+	check(t, writeArtifacts(b.work, b.wrappers([]*build{b}), true, io.Discard))
 	return b.work
 }
 
@@ -178,7 +178,7 @@ func TestWrappersChooseTheBinaryOfEachPlatform(t *testing.T) {
 		builds = append(builds, b)
 	}
 	dist := t.TempDir()
-	check(t, writeArtifacts(dist, host.wrappers(builds), io.Discard))
+	check(t, writeArtifacts(dist, host.wrappers(builds), true, io.Discard))
 	for platform, as := range map[string]struct{ pip, npm, java string }{
 		"linux/amd64":  {"musllinux_1_1_x86_64", "--os=linux --cpu=x64", "-Dos.name=Linux -Dos.arch=amd64"},
 		"linux/arm64":  {"manylinux_2_17_aarch64", "--os=linux --cpu=arm64", "-Dos.name=Linux -Dos.arch=aarch64"},

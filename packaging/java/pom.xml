@@ -6,11 +6,28 @@
   <version>0.0.0-dev</version>
   <name>Ottla</name>
   <description>A real Kafka cluster for tests, without Docker</description>
+  <url>https://github.com/ottla-io/ottla</url>
   <licenses>
     <license>
       <name>Apache-2.0</name>
+      <url>https://www.apache.org/licenses/LICENSE-2.0.txt</url>
+    </license>
+    <license>
+      <name>MPL-2.0</name>
+      <url>https://www.mozilla.org/MPL/2.0/</url>
+      <comments>For github.com/hashicorp/go-uuid, in the binary. LICENSES has all notices.</comments>
     </license>
   </licenses>
+  <developers>
+    <developer>
+      <name>The Ottla project</name>
+      <url>https://github.com/ottla-io</url>
+    </developer>
+  </developers>
+  <scm>
+    <url>https://github.com/ottla-io/ottla</url>
+    <connection>scm:git:https://github.com/ottla-io/ottla.git</connection>
+  </scm>
   <properties>
     <maven.compiler.release>11</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -28,6 +45,15 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.13.0</version>
+      </plugin>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <version>3.12.0</version>
+        <configuration>
+          <notimestamp>true</notimestamp>
+          <doclint>all,-missing</doclint>
+          <detectJavaApiLink>false</detectJavaApiLink>
+        </configuration>
       </plugin>
     </plugins>
   </build>

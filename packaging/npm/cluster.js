@@ -2,12 +2,16 @@
 "use strict";
 
 const { spawn } = require("node:child_process");
-const { readFile } = require("node:fs/promises");
+const { existsSync } = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
+const { join } = require("node:path");
 const { createInterface } = require("node:readline");
+const { text } = require("node:stream/consumers");
 const { version } = require("./package.json");
 
 /** @import { Socket } from "node:net" */
-/** @import { ClusterOptions, FaultStatus, NodeStatus } from "./index" */
+/** @import { Cluster, ClusterOptions } from "./index" */
 
 /**
  * The line that a ready cluster prints.
@@ -16,15 +20,23 @@ const { version } = require("./package.json");
  * @property {string} dir
  * @property {string} [remoteBootstrapServers]
  * @property {string} [console]
+ * @property {string} [labUrl]
  * @property {string} [clientConfig]
+ * @property {string} [caFile]
+ * @property {Record<string, string>} [passwords]
  */
 
 const timeoutMs = 60_000;
 
 /** @returns {string} */
 function findBinary() {
-  const name = `ottla-${process.platform}-${process.arch}`;
-  const remedy = `install the file ${name}-${version}.tgz, which exists for Linux and macOS`;
+  const platform = `${process.platform}-${process.arch}`;
+  const bundled = join(__dirname, "bin", platform, "ottla");
+  if (existsSync(bundled)) {
+    return bundled;
+  }
+  const name = `ottla-${platform}`;
+  const remedy = `install optional dependencies too, or the file ${name}-${version}.tgz, which exists for Linux and macOS`;
   /** @type {{version: string}} */
   let installed;
   try {
@@ -51,7 +63,9 @@ function isRecord(value) {
  * @param {Omit<ClusterOptions, "onWarning">} options
  * @returns {string[]}
  */
-function flags({ brokers = 1, controllers, topics = {}, settings = {}, args = [], ...others }) {
+function flags(options) {
+  const { brokers = 1, controllers, topics = {}, settings = {}, args = [], ...security } = options;
+  const { tls = false, users = {}, allow = [], deny = [], ...others } = security;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     throw new TypeError(`startCluster has no option ${unknown}`);
@@ -65,7 +79,17 @@ function flags({ brokers = 1, controllers, topics = {}, settings = {}, args = []
   if (!Array.isArray(args)) {
     throw new TypeError('args must be an array of flags, as in ["--secure"]');
   }
+  if (!isRecord(users) || Object.values(users).some((password) => typeof password !== "string")) {
+    throw new TypeError('users must be an object of names and passwords, as in { alice: "secret" }');
+  }
+  if (!Array.isArray(allow) || !Array.isArray(deny)) {
+    throw new TypeError('allow and deny must be arrays, as in ["alice:Write:topic:orders"]');
+  }
   return [
+    `--tls=${tls}`,
+    ...Object.entries(users).map(([name, password]) => `--user=${name}:${password}`),
+    ...allow.map((acl) => `--allow=${acl}`),
+    ...deny.map((acl) => `--deny=${acl}`),
     `--brokers=${brokers}`,
     ...(controllers === undefined ? [] : [`--controllers=${controllers}`]),
     ...Object.entries(topics).map(([name, partitions]) => `--topic=${name}:${partitions}`),
@@ -75,36 +99,81 @@ function flags({ brokers = 1, controllers, topics = {}, settings = {}, args = []
 }
 
 /**
- * @param {Ready} ready
+ * Uses neither fetch, which tests replace, nor the global agent, which may go through a proxy.
+ * @param {string} url
+ * @param {URLSearchParams} form
+ * @returns {Promise<http.IncomingMessage>}
+ */
+function post(url, form) {
+  const { Agent, request } = url.startsWith("https:") ? https : http;
+  const headers = { "Content-Type": "application/x-www-form-urlencoded" };
+  return new Promise((resolve, reject) => {
+    const call = request(url, { method: "POST", headers, agent: new Agent(), timeout: timeoutMs }, resolve);
+    call.on("timeout", () => call.destroy(new Error(`no response in ${timeoutMs} ms`)));
+    call.on("error", reject);
+    call.end(form.toString());
+  });
+}
+
+/**
+ * @param {string | undefined} labUrl
  * @param {string} action
  * @param {object} fields
- * @returns {Promise<NodeStatus & FaultStatus>} one of the two, as the overloads of fault say
+ * @returns {Promise<string>} a line of JSON
  */
-async function callLab(ready, action, fields = {}) {
-  if (ready.console === undefined) {
+async function callLab(labUrl, action, fields = {}) {
+  if (labUrl === undefined) {
     throw new Error("faults need the console; do not set ottla.console.listener");
   }
-  const body = new URLSearchParams({ action });
+  const form = new URLSearchParams({ action });
   for (const [key, value] of Object.entries(fields)) {
     if (value !== undefined) {
-      body.append(key, String(value));
+      form.append(key, String(value));
     }
   }
-  const headers = new Headers();
-  const properties = ready.clientConfig ? await readFile(ready.clientConfig, "latin1") : "";
-  const login = /username="(.*?)" password="(.*?)"/.exec(properties);
-  if (login) {
-    headers.set("Authorization", `Basic ${btoa(`${login[1]}:${login[2]}`)}`);
-  }
-  const signal = AbortSignal.timeout(timeoutMs);
-  const response = await fetch(`${ready.console}/lab.json`, { method: "POST", headers, body, signal }).catch((cause) => {
+  const response = await post(labUrl, form).catch((cause) => {
     throw new Error(`${action}: the cluster does not respond`, { cause });
   });
-  const text = await response.text();
-  if (!response.ok) {
-    throw new Error(`${action}: ${text.startsWith("{") ? JSON.parse(text).error : text}`);
+  const body = await text(response);
+  if (response.statusCode !== 200) {
+    throw new Error(`${action}: ${body.startsWith("{") ? JSON.parse(body).error : body}`);
   }
-  return JSON.parse(text);
+  return body;
+}
+
+/**
+ * @param {Ready} ready
+ * @param {() => string} warnings
+ * @param {() => Promise<void>} close
+ * @returns {Cluster}
+ */
+function newCluster(ready, warnings, close) {
+  return {
+    brokers: ready.bootstrapServers.split(","),
+    bootstrapServers: ready.bootstrapServers,
+    remoteBootstrapServers: ready.remoteBootstrapServers,
+    consoleUrl: ready.console,
+    labUrl: ready.labUrl,
+    directory: ready.dir,
+    clientConfig: ready.clientConfig,
+    caFile: ready.caFile,
+    passwords: ready.passwords ?? {},
+    get warnings() {
+      return warnings();
+    },
+    fault: (/** @type {string} */ action, /** @type {object} */ fields = {}) =>
+      callLab(ready.labUrl, action, fields).then(JSON.parse),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+/** @type {typeof import("./index").attachCluster} */
+async function attachCluster(labUrl) {
+  if (typeof labUrl !== "string") {
+    throw new TypeError("attachCluster needs the labUrl of a running cluster");
+  }
+  return newCluster(JSON.parse(await callLab(labUrl, "describe")), () => "", async () => {});
 }
 
 /** @param {string} line */
@@ -139,7 +208,7 @@ async function startCluster(options = {}) {
   const handles = [child, /** @type {Socket} */ (child.stdout), /** @type {Socket} */ (child.stderr)];
   handles.forEach((handle) => handle.unref());
 
-  async function close() {
+  async function stop() {
     handles.forEach((handle) => handle.ref());
     child.kill();
     const timer = setTimeout(() => child.kill("SIGKILL"), timeoutMs);
@@ -147,20 +216,10 @@ async function startCluster(options = {}) {
     clearTimeout(timer);
   }
 
-  return {
-    brokers: ready.bootstrapServers.split(","),
-    bootstrapServers: ready.bootstrapServers,
-    remoteBootstrapServers: ready.remoteBootstrapServers,
-    consoleUrl: ready.console,
-    directory: ready.dir,
-    clientConfig: ready.clientConfig,
-    get warnings() {
-      return warnings;
-    },
-    fault: callLab.bind(null, ready),
-    close,
-    [Symbol.asyncDispose]: close,
-  };
+  /** @type {Promise<void> | undefined} */
+  let stopping;
+  // A second SIGTERM would end the cluster before it has deleted its data.
+  return newCluster(ready, () => warnings, () => (stopping ??= stop()));
 }
 
-module.exports = { startCluster };
+module.exports = { attachCluster, startCluster };

@@ -9,6 +9,14 @@ export interface ClusterOptions {
   topics?: Record<string, number>;
   /** Keys of server.properties, for all nodes. */
   settings?: Record<string, string | number | boolean>;
+  /** All listeners use TLS, with certificates that `caFile` vouches for. */
+  tls?: boolean;
+  /** Names and passwords for SASL PLAIN and SCRAM. With any user, clients must log in. */
+  users?: Record<string, string>;
+  /** ACLs such as "alice:Write:topic:orders". With any ACL, the cluster denies what none allows. */
+  allow?: readonly string[];
+  /** ACLs that override `allow`. */
+  deny?: readonly string[];
   /** Further flags of `ottla cluster`. */
   args?: readonly string[];
   /** Gets each warning and error of the nodes. By default they go to standard error. */
@@ -58,8 +66,14 @@ export interface Cluster extends AsyncDisposable {
   readonly consoleUrl: string | undefined;
   /** Has a subdirectory for each node. */
   readonly directory: string;
-  /** With `--secure`, the path of the super user's properties file. */
+  /** With users or TLS, the path of the super user's properties file. */
   readonly clientConfig: string | undefined;
+  /** With TLS, the path of the certificate that clients must trust. */
+  readonly caFile: string | undefined;
+  /** The password of each user, including the super user admin. */
+  readonly passwords: Record<string, string>;
+  /** What `attachCluster` takes. Whoever knows it can inject faults and read the passwords. */
+  readonly labUrl: string | undefined;
   /** The nodes' warnings and errors so far. A healthy cluster has none. */
   readonly warnings: string;
 
@@ -67,6 +81,8 @@ export interface Cluster extends AsyncDisposable {
   fault(action: NodeAction, fields: NodeSelector): Promise<NodeStatus>;
   fault(action: "inject", fields: RequestFault): Promise<FaultStatus>;
   fault(action: "remove" | "status", fields: { id: number }): Promise<FaultStatus>;
+  /** Undoes all faults, and resolves when all replicas are in sync again. */
+  fault(action: "reset"): Promise<object>;
 
   /** Stops the cluster and deletes its data. Further calls do nothing. */
   close(): Promise<void>;
@@ -77,3 +93,6 @@ export interface Cluster extends AsyncDisposable {
  * rejects with the server's message.
  */
 export function startCluster(options?: ClusterOptions): Promise<Cluster>;
+
+/** Uses the cluster of another process, which keeps its warnings and also closes it. */
+export function attachCluster(labUrl: string | undefined): Promise<Cluster>;

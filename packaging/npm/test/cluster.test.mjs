@@ -40,3 +40,18 @@ test("a forgotten cluster does not keep the process alive", () => {
   const script = "require('ottla').startCluster().then(() => console.log('started'))";
   assert.equal(execFileSync(process.execPath, ["-e", script], { encoding: "utf8", timeout: 60_000 }), "started\n");
 });
+
+test("a fault passes a replaced fetch", async (t) => {
+  const cluster = await startCluster();
+  t.after(cluster.close);
+  t.mock.method(globalThis, "fetch", async () => new Response("{}"));
+  assert.equal((await cluster.fault("kill", { node: 1 })).state, "killed");
+});
+
+test("overlapping calls of close delete the data", async () => {
+  const cluster = await startCluster({ brokers: 3 });
+  const first = cluster.close();
+  await new Promise((resolve) => setTimeout(resolve, 1));
+  await Promise.all([first, cluster.close()]);
+  assert.ok(!existsSync(cluster.directory));
+});

@@ -13,9 +13,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def ottla_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """A new cluster for this test, with the options of the closest ottla marker."""
-    marker = request.node.get_closest_marker("ottla")
-    with Cluster(*marker.args, **marker.kwargs) if marker else Cluster() as cluster:
+    """A new cluster for this test, with the options of its ottla markers. The closest one wins."""
+    markers = list(request.node.iter_markers("ottla"))
+    if any(marker.args for marker in markers):
+        raise TypeError("the marker ottla takes only keywords, as in ottla(brokers=3)")
+    options = {key: value for marker in reversed(markers) for key, value in marker.kwargs.items()}
+    with Cluster(**options) as cluster:
         yield cluster
 
 

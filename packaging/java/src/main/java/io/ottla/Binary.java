@@ -8,9 +8,12 @@ import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Locale;
+import java.util.stream.Stream;
 
 /** Unpacks this platform's binary from the jar, once for each user and build. */
 final class Binary {
+  private static Path temporary;
+
   private Binary() {}
 
   static synchronized Path path() {
@@ -20,6 +23,10 @@ final class Binary {
       Path binary = cache.resolve(build).resolve("ottla");
       if (!Files.isExecutable(binary)) {
         unpack(binary);
+      }
+      if (cache.equals(temporary)) {
+        binary.getParent().toFile().deleteOnExit();
+        binary.toFile().deleteOnExit();
       }
       return binary;
     } catch (IOException e) {
@@ -41,11 +48,39 @@ final class Binary {
   }
 
   private static Path cacheDirectory() {
-    String base = System.getenv().getOrDefault("XDG_CACHE_HOME", "");
-    if (base.isEmpty()) {
-      base = System.getProperty("user.home") + "/.cache";
+    String chosen = System.getProperty("ottla.cache.dir");
+    if (chosen != null) {
+      return Path.of(chosen);
     }
-    return Path.of(System.getProperty("ottla.cache.dir", base + "/ottla"));
+    // user.home comes from the passwd entry: it may be missing, as "?", or differ from $HOME.
+    return Stream.of(
+            Path.of(System.getenv().getOrDefault("XDG_CACHE_HOME", ""), "ottla"),
+            Path.of(System.getenv().getOrDefault("HOME", ""), ".cache", "ottla"),
+            Path.of(System.getProperty("user.home"), ".cache", "ottla"))
+        .filter(Binary::isUsable)
+        .findFirst()
+        .orElseGet(Binary::temporaryDirectory);
+  }
+
+  private static boolean isUsable(Path directory) {
+    try {
+      return directory.isAbsolute() && Files.isWritable(Files.createDirectories(directory));
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /** Has a random name, so that no other user can put a program there. */
+  private static Path temporaryDirectory() {
+    if (temporary == null) {
+      try {
+        temporary = Files.createTempDirectory("binary-of-ottla");
+      } catch (IOException e) {
+        throw new OttlaException("find a directory for the binary (set -Dottla.cache.dir)", e);
+      }
+      temporary.toFile().deleteOnExit();
+    }
+    return temporary;
   }
 
   private static InputStream open(String name) {

@@ -3,19 +3,34 @@ package io.ottla;
 import java.io.IOException;
 import java.io.StringReader;
 import java.io.UncheckedIOException;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /**
  * The strings and numbers in a line of JSON from the bundled binary, by their unique names. A JSON
  * library would add a version conflict to every user's class path.
  */
 final class Fields {
-  private final String json;
+  private static final Pattern PASSWORD = Pattern.compile("\"([^\"]+)\":\"([^\"]*)\"");
 
-  Fields(String json) {
-    this.json = json;
+  private final String json;
+  private final String passwords;
+
+  Fields(String line) {
+    // The last member has the users' names, which can equal those of other members.
+    String[] parts = line.split(",\"passwords\":", 2);
+    json = parts[0];
+    passwords = parts.length > 1 ? parts[1] : "";
+  }
+
+  Map<String, String> passwords() {
+    return PASSWORD
+        .matcher(passwords)
+        .results()
+        .collect(Collectors.toUnmodifiableMap(match -> match.group(1), match -> match.group(2)));
   }
 
   Optional<String> text(String name) {

@@ -26,7 +26,7 @@ import java.util.function.Consumer;
 public final class OttlaCluster implements AutoCloseable {
   static final Duration TIMEOUT = Duration.ofMinutes(1);
 
-  private final Process process;
+  private final Process process; // null if attached
   private final Thread logReader;
   private final StringBuffer warnings = new StringBuffer();
   private final Fields ready;
@@ -37,6 +37,17 @@ public final class OttlaCluster implements AutoCloseable {
     logReader.setDaemon(true);
     logReader.start();
     ready = awaitReady();
+  }
+
+  private OttlaCluster(Fields description) {
+    process = null;
+    logReader = null;
+    ready = description;
+  }
+
+  /** Uses the cluster of another process, which keeps its warnings and also closes it. */
+  public static OttlaCluster attach(String labUrl) {
+    return new OttlaCluster(Lab.call(labUrl, "describe", Map.of()));
   }
 
   /** Returns the builder of a cluster with one broker and no topics. */
@@ -64,9 +75,25 @@ public final class OttlaCluster implements AutoCloseable {
     return Path.of(ready.text("dir").orElseThrow());
   }
 
-  /** Returns the super user's properties file, with {@code --secure}. */
+  /** Returns the super user's properties file, with users or TLS. */
   public Optional<Path> clientConfig() {
     return ready.text("clientConfig").map(Path::of);
+  }
+
+  /** Returns the certificate that clients must trust, with TLS. */
+  public Optional<Path> caFile() {
+    return ready.text("caFile").map(Path::of);
+  }
+
+  /** Returns the password of each user, including the super user admin. */
+  public Map<String, String> passwords() {
+    return ready.passwords();
+  }
+
+  /** Returns what {@link #attach} takes. Whoever knows it can inject faults and read passwords. */
+  public String labUrl() {
+    String advice = "faults need the console; do not set ottla.console.listener";
+    return ready.text("labUrl").orElseThrow(() -> new OttlaException(advice));
   }
 
   /** Returns the nodes' warnings and errors so far. A healthy cluster has none. */
@@ -78,18 +105,22 @@ public final class OttlaCluster implements AutoCloseable {
    * Begins or ends a fault, as in {@code fault("kill", Map.of("leaderOf", "orders"))}.
    *
    * @param action kill, stop, start, freeze, thaw, isolate, reconnect, hang disk, fill disk, heal
-   *     disk, corrupt or status for a node; inject, remove or status for requests
+   *     disk, corrupt or status for a node; inject, remove or status for requests; reset to undo
+   *     all faults
    * @param fields node, or leaderOf and partition, for a node; api, topic, count, error, delayMs
    *     and loseResponse for inject; id for an injected fault
    * @throws OttlaException with the reason, if the cluster refuses the call
    */
   public FaultResult fault(String action, Map<String, ?> fields) {
-    return Lab.call(this, action, fields);
+    return new FaultResult(Lab.call(labUrl(), action, fields));
   }
 
   /** Stops the cluster and deletes its data. Further calls do nothing. */
   @Override
-  public void close() {
+  public synchronized void close() {
+    if (process == null) {
+      return;
+    }
     process.toHandle().destroy(); // Process.destroy would also close the log's pipe
     try {
       if (!process.waitFor(TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
@@ -154,6 +185,26 @@ public final class OttlaCluster implements AutoCloseable {
     /** Sets a key of server.properties on all nodes. */
     public Builder setting(String key, String value) {
       return args("--override=" + key + "=" + value);
+    }
+
+    /** Makes all listeners use TLS, with certificates that {@code caFile} vouches for. */
+    public Builder tls() {
+      return args("--tls");
+    }
+
+    /** Adds a user for SASL PLAIN and SCRAM. With any user, clients must log in. */
+    public Builder user(String name, String password) {
+      return args("--user=" + name + ":" + password);
+    }
+
+    /** Adds an ACL such as "alice:Write:topic:orders". With any ACL, all else is denied. */
+    public Builder allow(String acl) {
+      return args("--allow=" + acl);
+    }
+
+    /** Adds an ACL that overrides {@link #allow}. */
+    public Builder deny(String acl) {
+      return args("--deny=" + acl);
     }
 
     /** Adds flags of {@code ottla cluster}. */

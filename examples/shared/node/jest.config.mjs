@@ -1,0 +1,1 @@
+export default { globalSetup: "./setup.mjs", testMatch: ["**/*.jest.cjs"], testTimeout: 30_000 };
