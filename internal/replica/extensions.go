@@ -45,7 +45,8 @@ func (p *Partition) beforeEpoch(s State) {
 	p.applyCut(s)
 }
 
-// onRole only observes. The caller holds mu.
+// onRole changes no role. It may write the log's compaction history, and notes which replicas are absent. The
+// caller holds mu.
 func (p *Partition) onRole(newEpoch bool) {
 	p.trackAbsences()
 	switch log := p.log.current; {
@@ -59,10 +60,11 @@ func (p *Partition) onRole(newEpoch bool) {
 	}
 }
 
-// afterState only observes. The caller holds applyMu.
-func (p *Partition) afterState(s State) { p.checkRecopy(s) }
+// releaseOldLogInISR may end a recopy once the replica is back in the ISR: it then fsyncs the new log, and
+// deletes or keeps the old one. The caller holds applyMu, so later metadata waits for that fsync.
+func (p *Partition) releaseOldLogInISR(s State) { p.checkRecopy(s) }
 
-// onStop only observes. The caller holds mu.
+// onStop ends a handover, and closes the old log of a recopy. The caller holds mu.
 func (p *Partition) onStop() {
 	p.ext.gate.Follow() // an append that has left mu may not have passed the gate yet
 	p.closeOldLog()
@@ -108,7 +110,8 @@ func (p *Partition) checkUnreplicated(acks int16, leaderEpoch int32, end int64) 
 
 // Step 3: fetch.
 
-// beforeFollowerRead only observes. Its result goes to afterFollowerRead. The caller holds mu for reading.
+// beforeFollowerRead may note how far the follower has copied a compacted range. Its result goes to
+// afterFollowerRead. The caller holds mu for reading.
 func (p *Partition) beforeFollowerRead(log Log, f *Fetch, part *FetchPart) (needsNotice bool) {
 	return p.prepareVerdict(log, f, part)
 }
@@ -124,8 +127,9 @@ func (p *Partition) serveRepair(f *Fetch, part *FetchPart, maxBytes int, minOne 
 	return p.readForRepair(f, part, maxBytes, minOne, r)
 }
 
-// beforeFetch only observes. The caller holds no lock.
-func (p *Partition) beforeFetch() { p.finishRecopy() }
+// releaseOldLogBeforeFetch may end a recopy that has reached the end of the old log: it then fsyncs the new
+// log, and deletes or keeps the old one. The caller holds no lock.
+func (p *Partition) releaseOldLogBeforeFetch() { p.finishRecopy() }
 
 // admitFetched lets a follower that is damaged, or has missed a deletion, do something other than append a
 // response. It may truncate an interrupted copy and empty d. Or it returns a function to call in place of the

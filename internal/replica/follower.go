@@ -40,7 +40,7 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error 
 
 // FetchPosition returns where the follower's log ends, which is where it continues to fetch.
 func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
-	p.beforeFetch()
+	p.releaseOldLogBeforeFetch()
 	err = p.asFollower(leaderEpoch, func(log Log) error {
 		firstInEpoch := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
 		if firstInEpoch {

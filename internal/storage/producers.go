@@ -54,14 +54,6 @@ func (l *Log) LatestProducers(count int) []Producer {
 	return l.producers.state.Latest(count)
 }
 
-// InTransaction reports whether a producer has an open transaction in the given epoch.
-func (l *Log) InTransaction(producer int64, epoch int16) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	e := l.producers.state.Entries[producer]
-	return e != nil && e.Epoch == epoch && e.TxnStart >= 0
-}
-
 // ExpireProducers drops the producers that have been idle for producer.id.expiration.ms.
 func (l *Log) ExpireProducers(nowMs int64) {
 	l.mu.Lock()
