@@ -16,7 +16,7 @@ func TestThePagesQuoteTheExamplesOfEachLanguage(t *testing.T) {
 		}
 		return strings.Join(strings.Fields(string(text)), " ")
 	}
-	pages := read("../docs/fixtures.md") + read("../README.md")
+	pages := read("../docs/guide/tests.md") + read("../README.md")
 	for language, file := range map[string]string{
 		"python": "python/test_orders.py", "js": "node/orders.test.mjs", "java": "java/src/test/java/OrdersTest.java",
 	} {

@@ -69,6 +69,15 @@ func TestPagesNameWhatIsThere(t *testing.T) {
 	}
 }
 
+// TestTheGuideNeedsNoDesignPage: a reader of the guide is sent only to the guide and the reference.
+func TestTheGuideNeedsNoDesignPage(t *testing.T) {
+	for _, page := range allPages(t) {
+		if strings.HasPrefix(page, "docs/guide/") && strings.Contains(readPage(t, page), "../design/") {
+			t.Errorf("%s links to a design page", page)
+		}
+	}
+}
+
 // hasAnchor reports whether a heading of the page has this anchor, by GitHub's rules.
 func hasAnchor(text, anchor string) bool {
 	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {

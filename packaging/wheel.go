@@ -31,7 +31,7 @@ Requires-Python: >=3.10
 Description-Content-Type: text/markdown
 
 The pytest fixture ottla_cluster starts a Kafka-compatible cluster for a test, and injects faults into it.
-The package also installs the ottla command. The [manual](https://` + module + `/blob/main/docs/fixtures.md) has examples.
+The package also installs the ottla command. The [manual](https://` + module + `/blob/main/docs/guide/tests.md) has examples.
 `
 
 const wheelEntryPoints = `[console_scripts]

@@ -22,7 +22,7 @@ jobs:
         steps:
           - upgrade recipes thorough coverage
           - interop applications security mirror
-          - conformance
+          - conformance migrations
           - stores containers browser zones
           - publish
     runs-on: ubuntu-24.04

@@ -14,11 +14,11 @@ func TestCertificateRecipe(t *testing.T) {
 	t.Parallel()
 	w := &walkthrough{site: newSite(t, 3), blocks: map[blockID]string{}, used: map[blockID]bool{}}
 	w.secured = true
-	for _, page := range []string{"three-nodes.md", "operations.md", "security.md"} {
+	for _, page := range []string{"guide/three-nodes.md", "guide/operations.md", "guide/security.md"} {
 		w.read(page)
 	}
 	// The nodes advertise an IP address, for which the page says to write IP: instead of DNS:.
-	recipe := strings.ReplaceAll(w.block("TLS", 0), "DNS:$host", "DNS:$host,IP:127.0.0.1")
+	recipe := strings.ReplaceAll(w.block("Create certificates", 0), "DNS:$host", "DNS:$host,IP:127.0.0.1")
 	cmd := exec.Command("sh", "-ec", recipe+"for host in kafka-?; do cp ca.pem $host; cp $host.pem $host/node.pem; done")
 	cmd.Dir = w.root
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -61,7 +61,7 @@ func walk(t *testing.T, secured bool) {
 		w.run(1, w.block("Procedures", i))
 	}
 	for id := range w.blocks {
-		if !w.used[id] && id.heading != restoring && (secured || id.heading != securing) {
+		if !w.used[id] && id.heading != restoring && id.heading != "Create certificates" && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
@@ -72,7 +72,9 @@ func newWalkthrough(t *testing.T, secured bool) *walkthrough {
 	if w.secured = secured; secured {
 		w.issueCertificates()
 	}
-	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md", "upgrade.md", "runbooks.md"} {
+	for _, page := range []string{
+		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/migration.md", "guide/upgrade.md", "operations.md", "migration.md", "runbooks.md",
+	} {
 		w.read(page)
 	}
 	return w
@@ -155,12 +157,12 @@ func (w *walkthrough) restart() {
 
 func (w *walkthrough) finishMigration() {
 	w.run(1, "ottla configs --bootstrap-server kafka-1:9092 --broker 1 --alter --add-config ssl.client.auth=none")
-	w.run(1, w.block("Check each node", 1))
+	w.run(1, w.block("Stored settings that are not applied", 0))
 	w.run(1, w.block("Upgrade the features", 0))
 	w.run(1, w.block("Upgrade the features", 1))
 	// These need a controller of Kafka 3.9 and a static quorum, which test/interop/zookeeper has.
-	w.block("Upgrade the features", 2)
-	w.block("Upgrade the features", 3)
+	w.block("Retired controllers", 0)
+	w.block("Retired controllers", 1)
 	w.block("Make the quorum dynamic", 0)
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// TestUpgradePage follows docs/upgrade.md on three secured nodes, from the binary that OTTLA_EARLIER names
+// TestUpgradePage follows docs/guide/upgrade.md on three secured nodes, from the binary that OTTLA_EARLIER names
 // to this version and back. An application writes meanwhile, and must find each record once, in order.
 func TestUpgradePage(t *testing.T) {
 	earlier := os.Getenv("OTTLA_EARLIER")

@@ -142,7 +142,7 @@ func (s *site) settle() {
 
 // block returns a code block of a section of the manual.
 func (s *site) block(section string, index int) string {
-	page, err := os.ReadFile("../../../docs/backup.md")
+	page, err := os.ReadFile("../../../docs/guide/backup.md")
 	must(s.T, err)
 	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
 	return regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1)[index][1]

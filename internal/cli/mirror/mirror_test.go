@@ -97,7 +97,7 @@ const password = "very-secret"
 // manualBlocks returns the commands and files in a section of the mirror's pages.
 func manualBlocks(t *testing.T, section string) (blocks []string) {
 	var page []byte
-	for _, name := range []string{"mirroring.md", "mirror-disaster.md", "mirror-reference.md"} {
+	for _, name := range []string{"guide/mirroring.md", "guide/mirror-disaster.md", "mirror-reference.md"} {
 		text, err := os.ReadFile("../../../docs/" + name)
 		must(t, err)
 		page = append(page, text...)

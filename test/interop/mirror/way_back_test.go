@@ -24,7 +24,7 @@ import (
 // startMirrorMaker runs MirrorMaker 2 from Ottla to Kafka with the manual's settings, and returns what stops it.
 func (m *move) startMirrorMaker() (stop func()) {
 	t := m.t
-	page, err := os.ReadFile("../../../docs/mirroring.md")
+	page, err := os.ReadFile("../../../docs/guide/mirroring.md")
 	shop.Check(t, err)
 	documented := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(string(page))[1]
 	settings := []string{
