@@ -113,12 +113,9 @@ func (r *run) measure(ctx context.Context) error {
 // writeOldRecords creates the topics, all led by node 1, and measures the disk.
 func (r *run) writeOldRecords(ctx context.Context) error {
 	alone, all := []int32{1}, []int32{1, 2, 3}
-	old := beside.Topic{Name: oldTopic, Partitions: oldPartitions}
-	for range oldPartitions {
-		old.On = append(old.On, alone)
-	}
+	old := beside.Topic{Name: oldTopic, Partitions: oldPartitions, On: [][]int32{alone}}
 	if *sameTopic {
-		old.On[0] = all
+		old.On = [][]int32{all}
 	}
 	live := beside.Topic{Name: liveTopic, Partitions: 1, On: [][]int32{all}}
 	moved := beside.Topic{Name: movedTopic, Partitions: 1, On: [][]int32{alone}}

@@ -207,7 +207,9 @@ func (r *run) commitAs(offsets int) request {
 }
 
 func (r *run) fetchOffsets(w *worker, i int) error {
-	req := &protocol.OffsetFetchRequest{Groups: []protocol.OffsetFetchRequestGroup{{GroupId: groupName(i), MemberEpoch: -1}}}
+	req := &protocol.OffsetFetchRequest{
+		Topics: []protocol.OffsetFetchRequestTopic{}, Groups: []protocol.OffsetFetchRequestGroup{{GroupId: groupName(i), MemberEpoch: -1}},
+	}
 	resp, err := ask[*protocol.OffsetFetchResponse](w, offsetsTopic, groupName(i), 9, req)
 	if err == nil && (len(resp.Groups[0].Topics) != 1 || len(resp.Groups[0].Topics[0].Partitions) != partitions) {
 		return fmt.Errorf("group %d lacks offsets: %w", i, kerr.FromCode(resp.Groups[0].ErrorCode))
