@@ -34,7 +34,9 @@ func (h tierHost) Send(to int32, req protocol.Request, version int16, done func(
 	h.n.coordinators.Send(to, req, version, done)
 }
 
-func (h tierHost) RunsOttla(broker int32, done func(bool, error)) { h.n.coordinators.RunsOttla(broker, done) }
+func (h tierHost) RunsOttla(broker int32, done func(bool, error)) {
+	h.n.coordinators.RunsOttla(broker, done)
+}
 
 func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
 	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
