@@ -25,6 +25,7 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT,CLIENTS:P
 		t.Fatal(err)
 	}
 	n := &Node{env: real.New(real.Options{Logger: slog.New(slog.DiscardHandler)}), cfg: cfg, addresses: map[string]string{}}
+	n.budgets = n.newBudgets()
 	n.initSettings()
 	n.server = server.New(n.env, server.OptionsFrom(cfg))
 	t.Cleanup(func() { n.server.Close(); n.security.Close() })
