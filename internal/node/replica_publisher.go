@@ -30,11 +30,11 @@ func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 		p.sawFirstImage = true
 		defer p.onReplicasOpen()
 		p.ConfigsChanged(nil, img) // apply dynamic node settings before any log is configured
-		assignedDir := func(tp storage.TopicPartition) uuid.UUID {
+		assigned := func(tp storage.TopicPartition) logdir.Assignment {
 			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {
-				return part.Directory(p.cfg.NodeID)
+				return logdir.Assignment{Directory: part.Directory(p.cfg.NodeID), IsSoleReplica: len(part.Replicas) == 1}
 			}
-			return uuid.DirLost
+			return logdir.Assignment{Directory: uuid.DirLost}
 		}
 		hostedHere := func(tp storage.TopicPartition, topicID uuid.UUID) bool {
 			t := img.Topics.ByName(tp.Topic)
@@ -44,7 +44,7 @@ func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 			part := img.Topics.Partition(tp.Topic, tp.Partition)
 			return part != nil && part.HasReplica(p.cfg.NodeID)
 		}
-		err := p.logs.RenameStrays(hostedHere, assignedDir)
+		err := p.logs.RenameStrays(hostedHere, assigned)
 		if err != nil {
 			p.logger.Error("Cannot rename the logs that this broker no longer hosts; check the log directories", "error", err)
 		}

@@ -405,7 +405,9 @@ func (h *sharedHistory) load() {
 		if !h.offline {
 			h.m.FinishMoves(func(storage.TopicPartition) uuid.UUID { return uuid.DirUnassigned })
 			h.ok(h.m.RenameStrays(func(storage.TopicPartition, uuid.UUID) bool { return true },
-				func(storage.TopicPartition) uuid.UUID { return uuid.DirUnassigned }))
+				func(storage.TopicPartition) logdir.Assignment {
+					return logdir.Assignment{Directory: uuid.DirUnassigned}
+				}))
 		}
 		for _, l := range h.logs {
 			if !h.offline {

@@ -20,9 +20,12 @@ func TestDuplicateLogsInTwoDirectories(t *testing.T) {
 	for _, c := range []struct {
 		topics                  [2]byte // of the logs in directories 1 and 2; the second has the later leader epoch
 		current, assigned, want byte
+		isSecondEmpty, isSole   bool
 	}{
-		{[2]byte{1, 2}, 1, 0, 1}, {[2]byte{1, 2}, 2, 0, 2},
-		{[2]byte{1, 1}, 1, 1, 1}, {[2]byte{1, 1}, 1, 2, 2}, {[2]byte{1, 1}, 1, 0, 2},
+		{[2]byte{1, 2}, 1, 0, 1, false, false}, {[2]byte{1, 2}, 2, 0, 2, false, false},
+		{[2]byte{1, 1}, 1, 1, 1, false, false}, {[2]byte{1, 1}, 1, 2, 2, false, false}, {[2]byte{1, 1}, 1, 0, 2, false, false},
+		{[2]byte{1, 1}, 1, 2, 1, true, true},
+		{[2]byte{1, 1}, 1, 2, 2, true, false}, // as a follower's log, the first could be truncated
 	} {
 		current := c.current
 		w := sim.NewWorld(1, sim.Options{})
@@ -67,7 +70,7 @@ func TestDuplicateLogsInTwoDirectories(t *testing.T) {
 		for i, online := range [][]bool{{true, false}, {false, true}} {
 			run(online, func(m *logdir.Manager) {
 				l, err := m.Open(tp, uuid.UUID{c.topics[i]}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t"))
-				if err == nil {
+				if err == nil && (i == 0 || !c.isSecondEmpty) {
 					b := record.NewBuilder(0, record.None)
 					b.Append(1, nil, []byte("value"))
 					batch, _ := b.Build()
@@ -82,7 +85,9 @@ func TestDuplicateLogsInTwoDirectories(t *testing.T) {
 			if c.topics[0] == c.topics[1] && !m.LostRecords() {
 				t.Error("a broker with two logs of one partition would register as clean")
 			}
-			assigned := func(storage.TopicPartition) uuid.UUID { return uuid.UUID{c.assigned} }
+			assigned := func(storage.TopicPartition) logdir.Assignment {
+				return logdir.Assignment{Directory: uuid.UUID{c.assigned}, IsSoleReplica: c.isSole}
+			}
 			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current },
 				assigned); err != nil {
 				t.Error(err)

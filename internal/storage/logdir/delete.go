@@ -20,9 +20,9 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 // RenameStrays renames the directories of stray logs to *-stray. A log is stray if keep returns
 // false for its partition and topic id, for example because the topic was deleted or reassigned
 // while the node was down. If two directories hold a log of the same partition, one of the two
-// becomes stray as well. assigned returns the directory that the metadata assigns to a partition.
+// becomes stray as well. assigned returns what the metadata says of a partition.
 func (m *Manager) RenameStrays(
-	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
+	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) Assignment,
 ) error {
 	var errs []error
 	for _, e := range m.all() {

@@ -16,10 +16,16 @@ import (
 // therefore keeps the second log in Manager.duplicates, and RenameStrays decides once the metadata
 // is known.
 
+// Assignment is what the metadata says of this broker's replica of a partition.
+type Assignment struct {
+	Directory     uuid.UUID
+	IsSoleReplica bool
+}
+
 // resolveDuplicates keeps one log of each partition, and renames the others as strays. keep and
 // assigned are the arguments of RenameStrays.
 func (m *Manager) resolveDuplicates(
-	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
+	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) Assignment,
 ) error {
 	m.mu.Lock()
 	duplicates := m.duplicates
@@ -57,22 +63,23 @@ func (m *Manager) warnOfSecondLog(served, stray *storage.Log) {
 	if served.HasOtherTopicID(stray) || stray.EndOffset() == stray.StartOffset() {
 		return
 	}
-	m.env.Logger().Warn("Two directories had a log of one partition; if no other broker has a replica, the stray log may be the only copy "+
-		"of its records. To serve it instead, shut the broker down, move servedDir out of its log directory, and rename strayDir to the partition's name",
+	m.env.Logger().Warn("Two directories had a log of one partition; the stray log may be the only copy "+
+		"of its records. To serve it instead, copy it, shut down the brokers of all replicas, and on each move servedDir out of its log directory "+
+		"and rename strayDir to the partition's name",
 		"partition", served.TopicPartition(),
 		"servedDir", served.Dir(), "servedStartOffset", served.StartOffset(), "servedEndOffset", served.EndOffset(),
 		"strayDir", stray.Dir(), "strayStartOffset", stray.StartOffset(), "strayEndOffset", stray.EndOffset())
 }
 
-// supersedes reports whether e should be kept instead of other, a log of the same partition. A log
-// that has never had a record loses to one that has. Otherwise the log in the assigned directory
-// wins. If neither is there, the log with the later leader epoch wins, and then the longer one.
-func (e *entry) supersedes(other *entry, assigned uuid.UUID) bool {
-	if isUsed := e.log.EndOffset() > 0; isUsed != (other.log.EndOffset() > 0) {
+// supersedes reports whether e should be kept instead of other, a log of the same partition. A sole replica's log
+// that has never had a record loses to one that has; a follower would truncate those records to match an empty leader. Otherwise the log in
+// the assigned directory wins. If neither is there, the log with the later leader epoch wins, and then the longer one.
+func (e *entry) supersedes(other *entry, assigned Assignment) bool {
+	if isUsed := e.log.EndOffset() > 0; assigned.IsSoleReplica && isUsed != (other.log.EndOffset() > 0) {
 		return isUsed
 	}
-	if e.dir.ID == assigned || other.dir.ID == assigned {
-		return e.dir.ID == assigned
+	if e.dir.ID == assigned.Directory || other.dir.ID == assigned.Directory {
+		return e.dir.ID == assigned.Directory
 	}
 	return cmp.Or(cmp.Compare(e.log.LatestEpoch(), other.log.LatestEpoch()),
 		cmp.Compare(e.log.EndOffset(), other.log.EndOffset())) > 0
