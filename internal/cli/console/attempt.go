@@ -29,6 +29,7 @@ type attempt struct {
 	cancel   context.CancelCauseFunc
 	assigned chan struct{} // closed when each record has a partition, or has failed
 	dead     deadPartitions
+	age      time.Duration // how long ago the last record was read
 
 	mu         sync.Mutex
 	unassigned int
@@ -42,6 +43,7 @@ type attempt struct {
 func (s *sender) buffer(chunk []*kgo.Record) *attempt {
 	a := &attempt{dead: s.dead, assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
 	a.Context, a.cancel = context.WithCancelCause(context.Background())
+	a.age = time.Since(chunk[len(chunk)-1].Timestamp)
 	promise := a.end
 	for _, r := range chunk {
 		r.Context = a
@@ -92,7 +94,8 @@ func (s *sender) flush(a *attempt) {
 				waiting = left
 				lastProgress = time.Now()
 			}
-			if time.Since(lastProgress) >= s.patience(a, waiting) {
+			if patience := s.patience(a, waiting); time.Since(lastProgress) >= patience {
+				s.timedOut.delivery = s.timedOut.delivery || patience > deadPartitionWait
 				a.cancel(errDeliveryTimeout)
 				s.client.ForceMetadataRefresh() // without a leader, only that makes the client check the context
 			}
@@ -104,10 +107,11 @@ func (s *sender) flush(a *attempt) {
 func (s *sender) patience(a *attempt, waiting int64) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	timeout := s.settings.Millis("delivery.timeout.ms")
 	if waiting == a.ofDead {
-		return min(deadPartitionWait, s.settings.Millis("delivery.timeout.ms"))
+		return min(max(deadPartitionWait, timeout-a.age), timeout)
 	}
-	return s.settings.Millis("delivery.timeout.ms")
+	return timeout
 }
 
 // takeBack empties a client with acks=0, and returns the records that no leader has got. The end of the

@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// deadPartitionWait replaces delivery.timeout.ms when only the records of dead partitions are left.
+// deadPartitionWait is the shortest wait when only the records of dead partitions are left. Their delivery.timeout.ms
+// counts from the input, as in Java's producer.
 const deadPartitionWait = time.Second
 
 // deadPartitions are the partitions whose records have timed out, and that still lack the same leader or replicas.
-// Their later records hold the other partitions' lines back only briefly. That lasts until they have lost
+// The records that were read meanwhile hold the other partitions' lines back only briefly. That lasts until they have lost
 // buffer.memory, which is what Java's producer gives up in each timeout; the sender then waits in full again.
 type deadPartitions struct {
 	outages   map[int32]string // what the metadata said at the timeout

@@ -148,6 +148,9 @@ func (s *sender) deliverPaced(chunk []*kgo.Record) {
 			s.flushBytes *= 2
 		}
 	}
+	if s.timedOut.delivery && !s.unacknowledged && len(chunk) > 0 {
+		s.rememberDead(chunk[0].Topic, s.timedOut.unreachable) // or the rest would wait in full again
+	}
 	s.deliver(chunk)
 }
 

@@ -290,6 +290,9 @@ func TestADeadPartitionIsAwaitedOnce(t *testing.T) {
 	expect(forever, 6000, 2, false)
 	expect(forever, 6000, 3, false)
 	expect("2000", 1, 4, true) // buffer.memory is used up
+	if fresh := o.patience(&attempt{ofDead: 1}, 1); fresh != 2*time.Second {
+		t.Errorf("a line that was just read waits for %v", fresh)
+	}
 	o.leader.Start()
 	o.cluster.Leader("k", 1)
 	o.until("the other broker's metadata", func() bool { return len(o.outages("k")) == 0 })
