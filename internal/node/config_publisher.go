@@ -57,7 +57,7 @@ func (n *Node) initSettings() {
 func (n *Node) configHooks() configadmin.Hooks {
 	return configadmin.Hooks{
 		Levels: n.settings.levels, Validate: n.validateSettings, Controller: n.ctrl,
-		Logger: n.env.Logger(), MaxDescribed: 4 * n.server.MaxElements(),
+		Logger: n.env.Logger(), MaxDescribed: 2 * n.server.MaxElements(),
 	}
 }
 
