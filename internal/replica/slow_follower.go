@@ -84,12 +84,12 @@ func (m *Manager) warnOfSlowFollowers(partitions []*Partition, now time.Duration
 	m.nextSlowWarning.Store(int64(now + time.Minute))
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		name, log := found[id].Name(), found[id].Log()
-		logger := m.env.Logger().With("follower", id, "topic", name.Topic, "partition", name.Partition)
 		if log != nil && log.IsDiskContended() {
-			logger.Warn("A follower in the ISR stays seconds behind, because it shares the leader's disk with consumers of old records; "+
-				"check that disk, or give them a quota", "dir", filepath.Dir(log.Dir()))
+			m.env.Logger().Warn("A follower in the ISR stays seconds behind, because it shares the leader's disk with consumers of old records; "+
+				"check that disk, or give them a quota", "follower", id, "topic", name.Topic, "partition", name.Partition, "dir", filepath.Dir(log.Dir()))
 			continue
 		}
-		logger.Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk")
+		m.env.Logger().Warn("A follower in the ISR stays seconds behind, which slows acks=all producers down; check its link and its disk",
+			"follower", id, "topic", name.Topic, "partition", name.Partition)
 	}
 }

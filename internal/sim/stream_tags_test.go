@@ -30,8 +30,9 @@ func TestOnlyOttlaGetsPrivateFieldsWithoutARequestField(t *testing.T) {
 		}
 		dirs, err := r.request(leader, protocol.NewDescribeLogDirsRequest(), 4)
 		r.must(err)
-		if tags := dirs.(*protocol.DescribeLogDirsResponse).Results[0].UnknownTags; len(tags) != want {
-			t.Errorf("a full directory has the private fields %v, want %d", tags, want)
+		const fieldsOfADirectory = 2 // that it is full, and the broker's client state
+		if tags := dirs.(*protocol.DescribeLogDirsResponse).Results[0].UnknownTags; len(tags) != want*fieldsOfADirectory {
+			t.Errorf("a full directory has the private fields %v, want %d", tags, want*fieldsOfADirectory)
 		}
 		r.conns["test>"+leader.addr] = rpc.Dialer{}.NewClient(r.client, rpc.Peer{Address: func() string { return leader.addr }})
 	}
