@@ -46,7 +46,19 @@ func (o Options) signOfProvider() string {
 	if key := "sasl.oauthbearer.jwt.validator.class"; o.Settings.CheckClass(key, kafkaClasses+"DefaultJwtValidator") != nil {
 		return key
 	}
-	for _, option := range []string{strimziJWKS, "oauth.introspection.endpoint.uri", "oauth.valid.issuer.uri"} {
+	if key := "principal.builder.class"; strings.HasPrefix(o.Settings.String(key), "io.strimzi.") {
+		return key
+	}
+	for _, claim := range []string{"sub", "scope"} {
+		key := "sasl.oauthbearer." + claim + ".claim.name"
+		if name := o.Settings.String(key); name != "" && name != claim {
+			return key
+		}
+	}
+	for _, option := range []string{
+		strimziJWKS, "oauth.introspection.endpoint.uri", "oauth.valid.issuer.uri",
+		"oauth.check.audience", "oauth.check.issuer", "oauth.username.claim", "oauth.custom.claim.check",
+	} {
 		if _, ok := processOption(option); ok {
 			return option + " (in the environment or in KAFKA_OPTS)"
 		}

@@ -38,6 +38,9 @@ func TestLeftoversNeverAdmitUnsignedTokens(t *testing.T) {
 		},
 		"issuer":          {settings: pairs{issuer: "x"}, refusal: issuer},
 		"validator class": {settings: pairs{"sasl.oauthbearer.jwt.validator.class": "com.example.V"}, refusal: "jwt.validator.class"},
+		"claim":           {settings: pairs{"sasl.oauthbearer.sub.claim.name": "email"}, refusal: "sub.claim.name"},
+		"check":           {environment: pairs{"OAUTH_CHECK_AUDIENCE": "true"}, refusal: "oauth.check.audience"},
+		"builder":         {settings: pairs{"principal.builder.class": "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder"}, refusal: "principal.builder.class"},
 		"variable":        {environment: pairs{"OAUTH_JWKS_ENDPOINT_URI": "x"}, refusal: "oauth.jwks.endpoint.uri"},
 		"system property": {environment: pairs{"KAFKA_OPTS": "-Doauth.valid.issuer.uri=x"}, refusal: "oauth.valid.issuer.uri"},
 		"Kafka's validator": {
