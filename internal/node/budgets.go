@@ -16,7 +16,7 @@ type budgets struct {
 
 func (n *Node) newBudgets() budgets {
 	alarm := budget.NewAlarm(n.env, n.conditions, condition.MemoryLimit)
-	b := budgets{budget.NewPool(n.env, n.resources.Memory(), alarm), alarm}
+	b := budgets{budget.NewPool(n.env, n.resources.Memory(), budget.ReplicasOf(n.cfg.Long), alarm), alarm}
 	b.configure(n.cfg)
 	return b
 }

@@ -37,7 +37,7 @@ func (c *checker) checkClientState(partitions map[string][]kmsg.MetadataResponse
 	if c.stored != nil {
 		cfg = c.stored.Settings.Effective()
 	}
-	usage := budget.Usage{Memory: c.memory}
+	usage := budget.Usage{Memory: c.memory, Replicas: budget.ReplicasOf(cfg.Long)}
 	for k := range budget.KindCount {
 		usage.Configured[k] = cfg.Long(k.Setting())
 	}

@@ -29,7 +29,7 @@ func stateProblems(o *observation, node int32, ignores func(topic string) bool) 
 			// The state of one kind can also lower the limit of another.
 			if after.Fullness(k) >= 1 && (after.Used[k] > before.Used[k] || before.Fullness(k) < 1) {
 				problems = append(problems, fmt.Sprintf(
-					"Broker %d would have %d bytes of %s, and refuses new ones from %d; raise %s, which needs no restart.",
+					"Broker %d would have %d bytes of %s, and refuses new ones from %d; if it has memory to spare, raise %s, which needs no restart.",
 					id, after.Used[k], k, after.Limit(k), k.Setting()))
 			}
 		}

@@ -24,12 +24,12 @@ const (
 var kinds = [KindCount]struct {
 	name, setting string
 	// The default limit is at most the memory divided by this. Clients can do without sessions, or
-	// open them again, so these never take most of the pool.
+	// open them again, so these never take most of the pool. Known producers grow without a check.
 	leastDivisor int64
 }{
 	FetchSessions: {"fetch_sessions", "ottla.fetch.session.max.bytes", 8},
 	Groups:        {"groups", "ottla.group.state.max.bytes", 1},
-	Producers:     {"producers", "ottla.producer.state.max.bytes", 1},
+	Producers:     {"producers", "ottla.producer.state.max.bytes", 4},
 	ShareSessions: {"share_sessions", "ottla.share.session.max.bytes", 16},
 	Transactions:  {"transactions", "ottla.transaction.state.max.bytes", 1},
 }
@@ -48,6 +48,8 @@ const (
 	sharePercent = 80
 	// floorDivisor gives the part of the memory that a kind gets even if the others have used up the pool.
 	floorDivisor = 32
+	// inheritedEighths is the part of the memory that a kind may take when one broker leads for three.
+	inheritedEighths = 3
 )
 
 // Usage is a broker's client state at one moment. All numbers are bytes.
@@ -56,6 +58,8 @@ type Usage struct {
 	Used   [KindCount]int64
 	// Configured has the limits that are set. A value below 1 selects the default.
 	Configured [KindCount]int64
+	// Replicas is the replication factor of a kind's coordinator topic, or 0.
+	Replicas [KindCount]int64
 }
 
 // Limit returns the size from which new state of a kind is refused.
@@ -69,45 +73,55 @@ func (u Usage) Limit(k Kind) int64 {
 			left -= u.Used[other]
 		}
 	}
-	return min(max(left/100*sharePercent, u.Memory/floorDivisor), u.Memory/kinds[k].leastDivisor)
+	// The last replica that runs loads the state of all the others, and loading is never refused.
+	inheritable := u.Memory / 8 * inheritedEighths / min(max(u.Replicas[k], 1), inheritedEighths)
+	return min(max(left/100*sharePercent, u.Memory/floorDivisor), u.Memory/kinds[k].leastDivisor, inheritable)
 }
 
 // UsageTag is the number of the private tagged field that holds an encoded Usage, in the first directory of a
 // DescribeLogDirs response.
 const UsageTag = 20325
 
-// Encode returns the memory, and then the used and the configured bytes of each kind, as int64.
+// Encode returns the memory, and then the used bytes, configured bytes and replicas of each kind, as int64.
 func (u Usage) Encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(u.Memory))
 	for k := range KindCount {
 		b = binary.BigEndian.AppendUint64(b, uint64(u.Used[k]))
 		b = binary.BigEndian.AppendUint64(b, uint64(u.Configured[k]))
+		b = binary.BigEndian.AppendUint64(b, uint64(u.Replicas[k]))
 	}
 	return b
 }
 
 // DecodeUsage reads what Encode wrote. It ignores the kinds that a later release appends.
 func DecodeUsage(b []byte) (u Usage, err error) {
-	if len(b) < 8+16*int(KindCount) {
+	if len(b) < 8+24*int(KindCount) {
 		return u, errors.New("the report of client state is too short")
 	}
 	u.Memory = int64(binary.BigEndian.Uint64(b))
 	for k := range KindCount {
-		u.Used[k] = int64(binary.BigEndian.Uint64(b[8+16*k:]))
-		u.Configured[k] = int64(binary.BigEndian.Uint64(b[16+16*k:]))
+		u.Used[k] = int64(binary.BigEndian.Uint64(b[8+24*k:]))
+		u.Configured[k] = int64(binary.BigEndian.Uint64(b[16+24*k:]))
+		u.Replicas[k] = int64(binary.BigEndian.Uint64(b[24+24*k:]))
 	}
 	return u, nil
 }
 
+// ReplicasOf returns Usage.Replicas from a node's settings.
+func ReplicasOf(setting func(key string) int64) [KindCount]int64 {
+	return [KindCount]int64{Groups: setting("offsets.topic.replication.factor"), Transactions: setting("transaction.state.log.replication.factor")}
+}
+
 // Pool is the budgets of one node, which share its memory.
 type Pool struct {
-	memory  int64
-	budgets [KindCount]*Budget
+	memory   int64
+	replicas [KindCount]int64
+	budgets  [KindCount]*Budget
 }
 
 // NewPool returns empty budgets with the default limits. alarm, which may be nil, is told of each refusal.
-func NewPool(e env.Env, memory int64, alarm *Alarm) *Pool {
-	p := &Pool{memory: memory}
+func NewPool(e env.Env, memory int64, replicas [KindCount]int64, alarm *Alarm) *Pool {
+	p := &Pool{memory: memory, replicas: replicas}
 	for k := range KindCount {
 		b := NewBudget(e, k.String(), k.Setting(), 0)
 		b.Alarm, b.pool, b.kind = alarm, p, k
@@ -121,7 +135,7 @@ func (p *Pool) Of(k Kind) *Budget { return p.budgets[k] }
 
 // Usage takes no lock.
 func (p *Pool) Usage() Usage {
-	u := Usage{Memory: p.memory}
+	u := Usage{Memory: p.memory, Replicas: p.replicas}
 	for k, b := range p.budgets {
 		u.Used[k] = b.used.Load()
 		u.Configured[k] = b.configured.Load()

@@ -9,7 +9,7 @@ import (
 const testMemory, step = 512 << 20, 64 << 10
 
 func newTestPool() *Pool {
-	return NewPool(sim.NewWorld(1, sim.Options{}).NewNode("n"), testMemory, nil)
+	return NewPool(sim.NewWorld(1, sim.Options{}).NewNode("n"), testMemory, [KindCount]int64{}, nil)
 }
 
 // leak adds state until it is refused, and returns how much.
@@ -21,7 +21,7 @@ func leak(b *Budget, s Standing) (bytes int64) {
 }
 
 func TestOneKindMayUseAThirdOfTheMemoryAndLeavesRoomForTheOthers(t *testing.T) {
-	for _, leaking := range []Kind{Groups, Producers, Transactions} {
+	for _, leaking := range []Kind{Groups, Transactions} {
 		p := newTestPool()
 		for k := range KindCount {
 			p.Of(k).Add(testMemory / 25)
@@ -35,6 +35,18 @@ func TestOneKindMayUseAThirdOfTheMemoryAndLeavesRoomForTheOthers(t *testing.T) {
 		if alone := leak(newTestPool().Of(leaking), New); alone < testMemory/3 {
 			t.Errorf("%s alone may use %d bytes", leaking, alone)
 		}
+	}
+}
+
+func TestTheLastOfThreeBrokersCanLoadWhatAllHaveAdmitted(t *testing.T) {
+	p := newTestPool()
+	p.replicas = ReplicasOf(func(string) int64 { return 3 })
+	groups, ids := leak(p.Of(Groups), New), leak(p.Of(Transactions), New)
+	if 3*(groups+ids) > testMemory*3/4 || min(groups, ids) < testMemory/8 {
+		t.Errorf("one broker admits %d bytes of groups and %d of transactional ids", groups, ids)
+	}
+	if got, err := DecodeUsage(p.Usage().Encode()); got != p.Usage() || err != nil {
+		t.Errorf("the decoded usage is %+v: %v", got, err)
 	}
 }
 
