@@ -48,7 +48,7 @@ func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 		if err != nil {
 			p.logger.Error("Cannot rename the logs that this broker no longer hosts; check the log directories", "error", err)
 		}
-		p.logs.FinishMoves(assignedDir) // completes moves between directories that a crash interrupted
+		p.logs.FinishMoves(func(tp storage.TopicPartition) uuid.UUID { return assigned(tp).Directory }) // completes moves between directories that a crash interrupted
 	}
 	p.Manager.Apply(d, img)
 }

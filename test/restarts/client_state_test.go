@@ -53,7 +53,7 @@ func TestToolsAllowForTheStateThatAFailoverBrings(t *testing.T) {
 	limit(1_000_000)
 	expect(t, 0, stop+" --wait", "")
 	limit(-1)
-	eventually(0, migrate+" --memory-mib 1")
+	eventually(0, migrate+" --memory-mib 2")
 	initIDs(t, c, 20, 40)
-	eventually(1, migrate+" --memory-mib 1", "with 1 MiB of memory Ottla refuses new ones")
+	eventually(1, migrate+" --memory-mib 2", "with 2 MiB of memory Ottla refuses new ones")
 }
