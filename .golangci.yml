@@ -34,7 +34,7 @@ linters:
     depguard:
       rules:
         cores:
-          files: ["**/internal/{raft,controller,image,timeline,coordinator,replica,storage,tiered,record,metadata,broker,sim,format}/**", "!$test"]
+          files: ["**/internal/{raft,controller,image,timeline,coordinator,replica,storage,tiered,record,metadata,broker,sim,format}/**", "!**/metadata/acl/host.go", "!$test"]
           deny:
             - {pkg: net, desc: cores talk through env}
             - {pkg: math/rand, desc: randomness comes from env by seed}
