@@ -161,7 +161,8 @@ func (m *mirror) apply(text string, topics map[string]*topic) {
 func (m *mirror) applyDefinition(text string) {
 	old := m.def
 	m.text = text
-	if m.def, m.unreadable = mirrorledger.ParseDefinition(text); m.unreadable == nil {
+	m.def, m.unreadable = mirrorledger.ParseDefinition(text)
+	if m.unreadable == nil {
 		var topicErr, groupErr error
 		m.selectsTopic, topicErr = m.def.TopicFilter()
 		m.groupPattern, groupErr = mirrorledger.Pattern(m.def.Groups)

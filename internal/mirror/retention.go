@@ -44,7 +44,8 @@ func (m *mirror) addExpiry(tk *task.Task, partitions []mirrorapi.Partition) {
 			continue
 		}
 		log, retention := p.replica.Log(), m.s.pendingRetention(p.topic)
-		if status.Expiry = new(mirrorapi.Expiry); log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
+		status.Expiry = new(mirrorapi.Expiry)
+		if log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
 			jobs = append(jobs, func() { *status.Expiry = expiryOf(p.replica, log, retention, now) })
 		}
 	}

@@ -75,7 +75,8 @@ func kindList() string {
 func (r *run) accepted() (kinds []mirrorapi.Kind, _ error) {
 	names, _ := r.cmd.Flags().GetStringSlice("accept")
 	for _, name := range names {
-		if kinds = append(kinds, mirrorapi.Kind(name)); !slices.Contains(mirrorapi.BlockingKinds, mirrorapi.Kind(name)) {
+		kinds = append(kinds, mirrorapi.Kind(name))
+		if !slices.Contains(mirrorapi.BlockingKinds, mirrorapi.Kind(name)) {
 			return nil, command.Usagef("--accept %s is unknown; use %s", name, kindList())
 		}
 	}

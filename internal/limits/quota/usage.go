@@ -87,7 +87,8 @@ func (t *usageTable) historyOf(group Client) *history {
 	if t.groups[group] == nil && len(t.groups) >= maxReported {
 		group = others
 	}
-	if h = t.groups[group]; h == nil {
+	h = t.groups[group]
+	if h == nil {
 		h = new(history)
 		t.groups[Client{User: strings.Clone(group.User), ClientID: strings.Clone(group.ClientID)}] = h
 	}

@@ -14,13 +14,15 @@ var unescapeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // Find returns where a text stands in a field, as it is or written with JSON's escapes. Many
 // encoders escape all that is not ASCII. from is -1 if the field lacks the text.
 func Find(field, text []byte) (from, to int) {
-	if from = bytes.Index(field, text); from >= 0 || bytes.IndexByte(field, '\\') < 0 {
+	from = bytes.Index(field, text)
+	if from >= 0 || bytes.IndexByte(field, '\\') < 0 {
 		return from, from + len(text)
 	}
 	buf := unescapeBuffers.Get().(*[]byte)
 	defer unescapeBuffers.Put(buf)
 	*buf = Unescape((*buf)[:0], field, func(rune) bool { return true })
-	if from = bytes.Index(*buf, text); from < 0 {
+	from = bytes.Index(*buf, text)
+	if from < 0 {
 		return -1, -1
 	}
 	return storedPosition(field, from), storedPosition(field, from+len(text))
@@ -68,7 +70,8 @@ func escapeAt(b []byte) (r rune, size int) {
 	case !utf16.IsSurrogate(first):
 		return first, unitSize
 	}
-	if r = utf16.DecodeRune(first, codeUnit(b[unitSize:])); r == utf8.RuneError {
+	r = utf16.DecodeRune(first, codeUnit(b[unitSize:]))
+	if r == utf8.RuneError {
 		return 0, 1
 	}
 	return r, 2 * unitSize

@@ -80,10 +80,12 @@ func (o Options) checkNoStrimziOptions() error {
 // processOption returns an option that Strimzi's library takes from outside the JAAS configuration:
 // from a system property, or from a variable such as OAUTH_JWKS_ENDPOINT_URI.
 func processOption(option string) (value string, ok bool) {
-	if value, ok = config.SystemProperty(option); ok {
+	value, ok = config.SystemProperty(option)
+	if ok {
 		return value, true
 	}
-	if value, ok = os.LookupEnv(strings.ToUpper(strings.ReplaceAll(option, ".", "_"))); ok {
+	value, ok = os.LookupEnv(strings.ToUpper(strings.ReplaceAll(option, ".", "_")))
+	if ok {
 		return value, true
 	}
 	return os.LookupEnv(option)

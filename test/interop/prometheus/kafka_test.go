@@ -125,7 +125,8 @@ func (m *measured) scrape() samples {
 func (m *measured) await(key string) (value float64) {
 	m.t.Helper()
 	shop.Eventually(m.t, func() error {
-		if value = m.scrape()[key]; value >= 1 {
+		value = m.scrape()[key]
+		if value >= 1 {
 			return nil
 		}
 		return fmt.Errorf("%s is %v", key, value)
@@ -216,7 +217,8 @@ func (m *measured) counters() (added, times samples) {
 	m.fail()
 	var after samples
 	shop.Eventually(m.t, func() error { // a request counts after its response has been sent
-		if after = m.scrape(); after[requestMetrics+"totaltimems_count ListOffsets"] == 0 {
+		after = m.scrape()
+		if after[requestMetrics+"totaltimems_count ListOffsets"] == 0 {
 			return errors.New("ListOffsets is not counted")
 		}
 		return nil
