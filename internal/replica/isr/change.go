@@ -48,8 +48,9 @@ func (t *Tracker) MayJoin(id int32, in Input) bool {
 	// The election of a follower that was away during a deletion would undo it. The next response tells the follower.
 	missesDeletion := f.LogStart >= 0 && f.LogStart < min(t.deletedBelow, in.LogStart)
 	// A high watermark that stands still says nothing about lag, because writes with acks=1 go on.
-	isBehind := t.isCommitSuspended(in) && !f.isLevel
-	return hasCommittedRecords && !missesDeletion && !isBehind && f.isEligible(in)
+	// A follower that the producers outrun joins all the same, or consumers would never get another record.
+	isCatchingUp := t.isCommitSuspended(in) && !f.isLevel && !f.chase.isLost
+	return hasCommittedRecords && !missesDeletion && !isCatchingUp && f.isEligible(in)
 }
 
 // isEligible reports whether the controller would accept the follower, as far as the leader can tell.

@@ -17,7 +17,17 @@ type Follower struct {
 	caughtUpAt time.Duration // when it last had the leader's whole log, or 0
 	target     target
 	isLevel    bool // its last fetch has reached the leader's log end, or a target that it got while catching up
+	chase      chase
 	holds      holds
+}
+
+// chase is how many records a follower outside the ISR lacked at an earlier fetch.
+type chase struct {
+	lacked    int64
+	at        time.Duration
+	isStarted bool
+	// isLost is set if the follower lacks even more after Input.LagMax. It will not catch up with that load.
+	isLost bool
 }
 
 // target is an earlier log end offset of the leader. Under steady load a follower never has the whole log,
@@ -65,6 +75,7 @@ func (t *Tracker) OnFetch(fetch Fetch, in Input) (startMoved, endMoved bool) {
 	startMoved = f.LogStart != fetch.LogStart
 	endMoved = f.LogEnd != fetch.Offset
 	f.isLevel = fetch.Offset >= fetch.LeaderEnd || f.reachesJoiningTarget(fetch, in)
+	f.chase = t.nextChase(f, fetch, in)
 	f.updateLag(fetch, target{offset: fetch.LeaderEnd, setAt: in.Now, isForJoining: !t.InISR(f.ID)})
 	f.BrokerEpoch = fetch.BrokerEpoch
 	f.LogStart = fetch.LogStart
@@ -80,6 +91,22 @@ func (t *Tracker) OnFetch(fetch Fetch, in Input) (startMoved, endMoved bool) {
 func (f *Follower) reachesJoiningTarget(fetch Fetch, in Input) bool {
 	isRecent := f.target.isForJoining && fetch.BrokerEpoch == f.BrokerEpoch && in.Now-f.target.setAt <= in.LagMax
 	return isRecent && fetch.Offset >= f.target.offset
+}
+
+// nextChase compares a fetch with the one that began the follower's chase. An absence does not count against it.
+func (t *Tracker) nextChase(f *Follower, fetch Fetch, in Input) chase {
+	anew := chase{lacked: fetch.LeaderEnd - fetch.Offset, at: in.Now, isStarted: true}
+	hasReturned := fetch.BrokerEpoch != f.BrokerEpoch || in.Now-f.LastFetch() > in.LagMax
+	switch {
+	case t.InISR(f.ID):
+		return chase{}
+	case hasReturned || !f.chase.isStarted:
+		return anew
+	case in.Now-f.chase.at < in.LagMax:
+		return f.chase
+	}
+	anew.isLost = anew.lacked > f.chase.lacked
+	return anew
 }
 
 // updateLag notes whether a fetch has caught up, and may replace the target by next.

@@ -1,0 +1,55 @@
+package isr
+
+import (
+	"testing"
+	"time"
+)
+
+// joinBelowMinISR lets a follower fetch once a second, from 1,000 records behind. It returns when the follower may
+// join, and what it then lacks. The follower is silent from second 10 to silentTo.
+func joinBelowMinISR(written, copied int64, silentTo int, returnEpoch int8) (second int, lacked int64) {
+	var brokers registrations
+	in := Input{MinISR: 2, LagMax: 30 * time.Second, Brokers: brokers}
+	var tracker Tracker
+	tracker.Apply(State{Replicas: []int32{1, 2}, ISR: []int32{1}, ELR: []int32{2}, Leader: 1}, in)
+	in.LogEnd = 1000
+	var offset int64
+	for second = 1; second < 1000; second++ {
+		in.Now = time.Duration(second) * time.Second
+		if second >= 10 && second < silentTo {
+			in.LogEnd += 100
+			brokers[2].epoch = returnEpoch
+			in.Brokers = brokers
+			continue
+		}
+		in.LogEnd += written
+		tracker.OnFetch(Fetch{Follower: 2, BrokerEpoch: brokers.Epoch(2), Offset: offset, SentTo: offset, LeaderEnd: in.LogEnd}, in)
+		if tracker.MayJoin(2, in) {
+			break
+		}
+		offset = min(offset+copied, in.LogEnd)
+	}
+	return second, in.LogEnd - offset
+}
+
+func TestBelowMinISRAFollowerJoinsOnceLevelOrOutrun(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		written, copied int64
+		silentTo        int
+		returnEpoch     int8
+		second          int
+		lacked          int64
+	}{
+		{name: "no load", copied: 10, second: 101},
+		{name: "steady load", written: 5, copied: 10, second: 201, lacked: 5},
+		{name: "outrun", written: 11, copied: 10, second: 31, lacked: 1041},
+		{name: "away for longer than the lag time", copied: 10, silentTo: 50, second: 541},
+		{name: "restarted", copied: 10, silentTo: 20, returnEpoch: 1, second: 211},
+	} {
+		second, lacked := joinBelowMinISR(c.written, c.copied, c.silentTo, c.returnEpoch)
+		if second != c.second || lacked != c.lacked {
+			t.Errorf("%s: joined after %d s and lacked %d records, want %d s and %d", c.name, second, lacked, c.second, c.lacked)
+		}
+	}
+}
