@@ -71,6 +71,7 @@ func TestLabAPIRefusesMistakes(t *testing.T) {
 		http.StatusBadRequest: {
 			`{"action":"kill"}`:                          "URL-encoded form",
 			"action=kill":                                "node is missing",
+			"action=undo":                                `no action "undo"; use reset`,
 			"action=kill&node=1&node=2":                  "given twice",
 			"action=kill&node=1&leaderOf=orders":         "node does not apply",
 			"action=inject&api=Fetch&delayMs=1&topik=a":  "topik does not apply",

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -15,6 +16,9 @@ import (
 
 // labTimeout bounds a call's waits for an election, a start or a shutdown.
 const labTimeout = writeTimeout - 2*time.Second
+
+// nodeActions need a node. With one, the Lab names those that its state allows.
+var nodeActions = append([]string{"status", "stop", "kill", "freeze", "isolate", "hang disk", "fill disk", "corrupt"}, undoActions...)
 
 // labResult is the response of POST /lab.json, which docs/faults.md documents.
 type labResult struct {
@@ -77,6 +81,10 @@ func (r *request) actInLab() labResult {
 		return r.injectFault(form)
 	case action == "remove", action == "status" && form.has("id"):
 		return r.actOnFault(action, form)
+	case !slices.Contains(nodeActions, action) && !form.has("node") && !form.has("leaderOf"):
+		return labFailure(http.StatusBadRequest, fmt.Errorf(
+			"there is no action %.20q; use reset to undo all faults, inject or remove for requests, or with node or leaderOf: %s",
+			action, strings.Join(nodeActions, ", ")))
 	default:
 		return r.actOnNode(action, form)
 	}
