@@ -56,8 +56,10 @@ func walk(t *testing.T, secured bool) {
 			w.await(1, w.block(securing, 4), "^orders\n$")
 		}
 	}
-	w.run(1, w.block("Troubleshoot", 0))
-	for i := range 3 { // those of the runbooks, which must do no harm to a healthy cluster
+	w.run(1, w.block("Find the cause", 0))
+	// This remedy and those of the runbooks must do no harm to a healthy cluster.
+	w.run(1, w.block("A partition has no leader", 0))
+	for i := range 2 {
 		w.run(1, w.block("Procedures", i))
 	}
 	for id := range w.blocks {
@@ -73,7 +75,8 @@ func newWalkthrough(t *testing.T, secured bool) *walkthrough {
 		w.issueCertificates()
 	}
 	for _, page := range []string{
-		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/migration.md", "guide/upgrade.md", "operations.md", "migration.md", "runbooks.md",
+		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migration.md", "guide/upgrade.md",
+		"operations.md", "migration.md", "runbooks.md",
 	} {
 		w.read(page)
 	}

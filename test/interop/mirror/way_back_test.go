@@ -26,7 +26,7 @@ func (m *move) startMirrorMaker() (stop func()) {
 	t := m.t
 	page, err := os.ReadFile("../../../docs/guide/mirroring.md")
 	shop.Check(t, err)
-	documented := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(string(page))[1]
+	documented := regexp.MustCompile("(?s)## Give up\n.*?```properties\n(.*?)```").FindStringSubmatch(string(page))[1]
 	settings := []string{
 		strings.NewReplacer("new:9092", m.target.Bootstrap, "old:9092", m.old.Bootstrap).Replace(documented),
 		"replication.factor=1", "emit.checkpoints.interval.seconds=1", "sync.group.offsets.interval.seconds=1", "offset.flush.interval.ms=1000",
