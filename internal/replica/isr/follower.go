@@ -25,7 +25,7 @@ type Follower struct {
 type chase struct {
 	lacked    int64
 	at        time.Duration
-	isStarted bool
+	lastFetch time.Duration // 0 before the chase has begun
 	// isLost is set if the follower lacks even more after Input.LagMax. It will not catch up with that load.
 	isLost bool
 }
@@ -95,17 +95,18 @@ func (f *Follower) reachesJoiningTarget(fetch Fetch, in Input) bool {
 
 // nextChase compares a fetch with the one that began the follower's chase. An absence does not count against it.
 func (t *Tracker) nextChase(f *Follower, fetch Fetch, in Input) chase {
-	anew := chase{lacked: fetch.LeaderEnd - fetch.Offset, at: in.Now, isStarted: true}
-	hasReturned := fetch.BrokerEpoch != f.BrokerEpoch || in.Now-f.LastFetch() > in.LagMax
+	anew := chase{lacked: fetch.LeaderEnd - fetch.Offset, at: in.Now, lastFetch: in.Now}
+	c := f.chase
 	switch {
 	case t.InISR(f.ID):
 		return chase{}
-	case hasReturned || !f.chase.isStarted:
+	case c.lastFetch == 0 || in.Now-c.lastFetch > in.LagMax || fetch.BrokerEpoch != f.BrokerEpoch:
 		return anew
-	case in.Now-f.chase.at < in.LagMax:
-		return f.chase
+	case in.Now-c.at < in.LagMax:
+		c.lastFetch = in.Now
+		return c
 	}
-	anew.isLost = anew.lacked > f.chase.lacked
+	anew.isLost = anew.lacked > c.lacked
 	return anew
 }
 

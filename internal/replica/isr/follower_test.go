@@ -6,8 +6,9 @@ import (
 )
 
 // joinBelowMinISR lets a follower fetch once a second, from 1,000 records behind. It returns when the follower may
-// join, and what it then lacks. The follower is silent from second 10 to silentTo.
-func joinBelowMinISR(written, copied int64, silentTo int, returnEpoch int8) (second int, lacked int64) {
+// join, and what it then lacks. The partition gets records once in each turn of seconds. The follower is silent from
+// second 10 to silentTo.
+func joinBelowMinISR(written, copied int64, turn, silentTo int, returnEpoch int8) (second int, lacked int64) {
 	var brokers registrations
 	in := Input{MinISR: 2, LagMax: 30 * time.Second, Brokers: brokers}
 	var tracker Tracker
@@ -27,7 +28,9 @@ func joinBelowMinISR(written, copied int64, silentTo int, returnEpoch int8) (sec
 		if tracker.MayJoin(2, in) {
 			break
 		}
-		offset = min(offset+copied, in.LogEnd)
+		if second%turn == 0 {
+			offset = min(offset+copied, in.LogEnd)
+		}
 	}
 	return second, in.LogEnd - offset
 }
@@ -36,7 +39,7 @@ func TestBelowMinISRAFollowerJoinsOnceLevelOrOutrun(t *testing.T) {
 	for _, c := range []struct {
 		name            string
 		written, copied int64
-		silentTo        int
+		turn, silentTo  int
 		returnEpoch     int8
 		second          int
 		lacked          int64
@@ -44,10 +47,11 @@ func TestBelowMinISRAFollowerJoinsOnceLevelOrOutrun(t *testing.T) {
 		{name: "no load", copied: 10, second: 101},
 		{name: "steady load", written: 5, copied: 10, second: 201, lacked: 5},
 		{name: "outrun", written: 11, copied: 10, second: 31, lacked: 1041},
+		{name: "outrun between rare turns", written: 1, copied: 10, turn: 40, second: 31, lacked: 1031},
 		{name: "away for longer than the lag time", copied: 10, silentTo: 50, second: 541},
 		{name: "restarted", copied: 10, silentTo: 20, returnEpoch: 1, second: 211},
 	} {
-		second, lacked := joinBelowMinISR(c.written, c.copied, c.silentTo, c.returnEpoch)
+		second, lacked := joinBelowMinISR(c.written, c.copied, max(c.turn, 1), c.silentTo, c.returnEpoch)
 		if second != c.second || lacked != c.lacked {
 			t.Errorf("%s: joined after %d s and lacked %d records, want %d s and %d", c.name, second, lacked, c.second, c.lacked)
 		}
