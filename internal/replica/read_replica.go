@@ -17,12 +17,12 @@ const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelec
 //
 // The leader redirects only if it is in another rack. It chooses an ISR member in the consumer's rack that has
 // the fetch offset, and among several the one with the highest log end offset. The caller holds mu for reading.
-func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
+func (p *Partition) preferredReadReplica(log Log, f *Fetch, part *FetchPart) int32 {
 	if f.onlyLeader() || f.Rack == "" {
 		return NoLeader
 	}
 	if !p.isLeader() {
-		return p.leaderIfOutOfSync(f)
+		return p.leaderIfOutOfSync(log, f, part)
 	}
 	if !p.m.cfg.RackAware {
 		return NoLeader
@@ -54,10 +54,13 @@ func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
 }
 
 // leaderIfOutOfSync sends a consumer back to the leader once this follower has left the ISR, because it may get no
-// more records. An error would not do: franz-go and older librdkafka then ask the same follower again. The caller
-// holds mu for reading.
-func (p *Partition) leaderIfOutOfSync(f *Fetch) int32 {
-	if f.ReplicaID == AnyReplicaReader || slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
+// more records. An error would not do: franz-go and older librdkafka then ask the same follower again.
+//
+// The follower first serves what it has. It may have rejoined without knowing it, and the leader then sends the
+// consumer back here. The caller holds mu for reading.
+func (p *Partition) leaderIfOutOfSync(log Log, f *Fetch, part *FetchPart) int32 {
+	hasRecords := log.StartOffset() <= part.Offset && part.Offset < f.readLimit(log)
+	if hasRecords || f.ReplicaID == AnyReplicaReader || slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return NoLeader
 	}
 	return p.state.Leader

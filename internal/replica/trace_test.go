@@ -20,7 +20,7 @@ import (
 //
 //	cluster replicas=1,2,3 isr=1,2 min=2   four brokers; the first member of the ISR leads
 //	produce BROKER [acks=1]                one record
-//	consume BROKER [rack]                  from offset 0, with or without client.rack
+//	consume BROKER [OFFSET [rack]]         with or without client.rack
 //	fetch BROKER...                        one Fetch of each follower, and its response
 //	delay BROKER, deliver                  a Fetch whose response is late; the oldest late response arrives
 //	decide, respond                        the oldest AlterPartition arrives; its response arrives
@@ -120,7 +120,11 @@ func (c *traceCluster) run(verb string, args []string) {
 		}
 		c.produce(c.ids(args[0])[0], acks)
 	case "consume":
-		c.consume(c.ids(args[0])[0], strings.Join(args[1:], ""))
+		var offset int64
+		if len(args) > 1 {
+			offset = int64(c.ids(args[1])[0])
+		}
+		c.consume(c.ids(args[0])[0], offset, strings.Join(args[min(2, len(args)):], ""))
 	case "fetch":
 		each(func(id int32) { c.fetch(id)() })
 	case "delay":
@@ -242,13 +246,13 @@ func (c *traceCluster) partition(id int32) *Partition {
 	return p
 }
 
-func (c *traceCluster) consume(id int32, rack string) {
+func (c *traceCluster) consume(id int32, offset int64, rack string) {
 	f := c.brokers[id].NewFetch()
 	f.ReplicaID = -1
 	f.Version = 17
 	f.MaxBytes = 1 << 20
 	f.Rack = rack
-	f.Parts = append(f.Parts, part(onepartition.Topic, 0))
+	f.Parts = append(f.Parts, part(onepartition.Topic, offset))
 	c.brokers[id].Fetch(f, func(f *Fetch) {
 		defer f.Release()
 		r := f.Results[0]
