@@ -8,7 +8,9 @@ package task
 
 import (
 	"errors"
+	"fmt"
 	"iter"
+	"runtime/debug"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -49,9 +51,14 @@ func Start(e env.Env, name string, fn func(*Task) error, done func(error)) *Task
 
 func (t *Task) run(fn func(*Task) error) (err error) {
 	defer func() {
-		if cause := recover(); cause == (stopped{}) {
+		cause := recover()
+		switch cause.(type) {
+		case nil:
+		case stopped:
 			err = ErrStopped
-		} else if cause != nil {
+		case error, string: // iter.Pull panics again in its caller, without this stack
+			panic(fmt.Sprintf("%v\n\n%s", cause, debug.Stack()))
+		default: // such as a crash in the simulator
 			panic(cause)
 		}
 	}()
