@@ -248,6 +248,28 @@ func TestInvalidLeaderResponses(t *testing.T) {
 	l.check(t, w, p, "ListOffsets without an offset")
 }
 
+func TestAFollowerBelowTheLeadersLogCopiesAllOfIt(t *testing.T) {
+	l := &testLeader{}
+	w, _ := ledBy(t, l)
+	l.list = func(timestamp int64) (int64, int16) {
+		if timestamp == replica.LatestTimestamp {
+			return 60, 0
+		}
+		return 50, 0
+	}
+	l.fetch = func(r *protocol.FetchRequestFetchPartition) *protocol.FetchResponsePartitionData {
+		d := partitionData(60, 50)
+		if r.FetchOffset < 50 {
+			d.ErrorCode = kerr.OffsetOutOfRange.Code
+		} else if r.FetchOffset < 60 {
+			d.Records = leaderBatch(r.FetchOffset, 0, 1)
+		}
+		return d
+	}
+	w.sim.RunFor(5 * time.Second)
+	w.expectLog(50, 60, 60)
+}
+
 func (l *testLeader) check(t *testing.T, w *world, p *replica.Partition, name string) {
 	t.Helper()
 	end := p.Log().EndOffset()

@@ -55,3 +55,23 @@ func TestAPushFromBeforeASeekIsDropped(t *testing.T) {
 		}
 	}
 }
+
+// An fsync covers only what was written before it began.
+func TestABackgroundFlushConfirmsNoLaterRecord(t *testing.T) {
+	w, p := ledBy(t, &testLeader{})
+	f := w.fetchers.assigned[p]
+	state := f.partitions[0]
+	w.sim.RunFor(100 * time.Millisecond) // the leader now holds a Fetch, so no other flush follows
+	w.node.Do("two pushes", func() {
+		w.must(p.AppendAsFollower(0, 5, partitionData(5, 0, leaderBatch(5, 0, 1))))
+		f.updatePosition(state)
+		f.unflushed = append(f.unflushed, state)
+		f.flushInBackground()
+		w.must(p.AppendAsFollower(0, 6, partitionData(5, 0, leaderBatch(6, 0, 1))))
+		f.updatePosition(state)
+	})
+	w.sim.RunUntil(time.Second, func() bool { return state.flushed.Offset > 5 })
+	if state.flushed.Offset != 6 {
+		t.Errorf("the follower confirms offset %d as durable, after an fsync that began at 6", state.flushed.Offset)
+	}
+}
