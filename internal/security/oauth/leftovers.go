@@ -23,7 +23,8 @@ func (o Options) checkUnsecured() error {
 	const remedy = "nothing would verify tokens, so any client could claim any user. Set " + jwksURL +
 		", or restore " + handlerKey + ". For unsigned tokens, "
 	for _, option := range slices.Sorted(maps.Keys(o.Module)) {
-		if !strings.HasPrefix(option, "unsecuredLogin") && !strings.HasPrefix(option, "unsecuredValidator") {
+		isUnsecured := strings.HasPrefix(option, "unsecuredLogin") || strings.HasPrefix(option, "unsecuredValidator")
+		if !isUnsecured && option != "debug" { // any JAAS module takes that
 			return fmt.Errorf("the JAAS option %.100s belongs to a handler that is not set: %sremove the option", option, remedy)
 		}
 	}

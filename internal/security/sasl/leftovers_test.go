@@ -31,6 +31,7 @@ func TestLeftoversNeverAdmitUnsignedTokens(t *testing.T) {
 		"nothing":           {},
 		"unsecured options": {options: pairs{"unsecuredLoginStringClaim_sub": "a", "unsecuredValidatorRequiredScope": "b"}},
 		"deliberate":        {settings: pairs{handler: unsecured, issuer: "of another listener"}},
+		"debug":             {options: pairs{"unsecuredLoginStringClaim_sub": "a", "debug": "false"}},
 		"Strimzi":           {options: pairs{"unsecuredLoginStringClaim_sub": "a", "oauth.jwks.endpoint.uri": "x"}, refusal: "oauth.jwks.endpoint.uri"},
 		"another handler":   {options: pairs{"publicKeyPath": "x"}, refusal: "publicKeyPath"},
 		"named, with option": {
