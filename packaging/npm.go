@@ -23,6 +23,9 @@ const npmBinaryManifest = `{
 }
 `
 
+// npmCommand is for npx and global installs, which link only the commands of the package that they name.
+var npmCommand = entry{name: "package/bin/ottla", source: "npm/ottla.sh", mode: 0o755}
+
 func (b *build) npmCPU() string  { return strings.Replace(b.arch, "amd64", "x64", 1) }
 func (b *build) npmName() string { return "ottla-" + b.os + "-" + b.npmCPU() }
 
@@ -45,12 +48,12 @@ func (r release) writeNPMForRegistry(w io.Writer, builds []*build) error {
 	for _, b := range builds {
 		binaries[b.npmName()] = r.version
 	}
-	return r.writeNPMCode(w, npmAdditions{OptionalDependencies: binaries})
+	return r.writeNPMCode(w, npmAdditions{OptionalDependencies: binaries, Bin: "bin/ottla"}, npmCommand)
 }
 
 // writeNPMBundle writes the package with all binaries, which one lock file can name on all platforms.
 func (r release) writeNPMBundle(w io.Writer, builds []*build) error {
-	files := []entry{{name: "package/bin/ottla", source: "npm/ottla.sh", mode: 0o755}}
+	files := []entry{npmCommand}
 	for _, b := range builds {
 		dir := "package/bin/" + b.os + "-" + b.npmCPU() + "/"
 		files = append(files, entry{name: dir + "ottla", source: b.binary(), mode: 0o755}, entry{name: dir + "LICENSES", source: b.licenses()})

@@ -222,4 +222,5 @@ async function startCluster(options = {}) {
   return newCluster(ready, () => warnings, () => (stopping ??= stop()));
 }
 
-module.exports = { attachCluster, startCluster };
+// findBinary is for bin/ottla, and no part of the API.
+module.exports = { attachCluster, findBinary, startCluster };
