@@ -34,7 +34,7 @@ class SecurityTest {
       cluster.fault("inject", Map.of("api", "Produce", "error", "INVALID_RECORD"));
       assertInstanceOf(InvalidRecordException.class, failure(cluster, "orders"));
       cluster.close();
-      owner.fault("reset", Map.of());
+      owner.fault("reset");
       assertEquals(1, send(cluster, "orders"));
     }
   }

@@ -3,7 +3,6 @@ package orders;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.ottla.OttlaCluster;
-import java.util.Map;
 import org.junit.jupiter.api.AfterEach;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
@@ -20,7 +19,7 @@ abstract class OrdersTestBase {
 
   @AfterEach
   void undoFaults() {
-    cluster.fault("reset", Map.of());
+    cluster.fault("reset");
   }
 
   void order(String drink) {

@@ -115,6 +115,11 @@ public final class OttlaCluster implements AutoCloseable {
     return new FaultResult(Lab.call(labUrl(), action, fields));
   }
 
+  /** Calls an action that takes no fields, as in {@code fault("reset")}. */
+  public FaultResult fault(String action) {
+    return fault(action, Map.of());
+  }
+
   /** Stops the cluster and deletes its data. Further calls do nothing. */
   @Override
   public synchronized void close() {
