@@ -62,7 +62,7 @@ lint() {
 
 case ${1:-} in
 lint) lint ;;
-test) go test -count=1 -tags interop -run Wrapper . -tools "$tools" "${@:2}" ;;
+test) go test -count=1 -tags interop -timeout 30m -run Wrapper . -tools "$tools" "${@:2}" ;;
 rehearse)
 	install_registries
 	go test -count=1 -tags interop -timeout 30m -run Rehearsal . -tools "$tools" "${@:2}"

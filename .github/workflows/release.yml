@@ -66,7 +66,7 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install -y --no-install-recommends curl default-jdk-headless iproute2 maven openssl python3-venv rpm umoci
+          apt-get install -y --no-install-recommends curl default-jdk-headless iproute2 maven openssl python3-pip python3-venv rpm umoci
       - uses: actions/setup-node@v7
         with:
           node-version: 24
@@ -160,8 +160,9 @@ jobs:
         run: |
           crane auth login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           packaging/publish.sh images dist "$IMAGE"
-          echo "minimal=$(crane digest "$IMAGE:${GITHUB_REF_NAME#v}")" >>"$GITHUB_OUTPUT"
-          echo "shell=$(crane digest "$IMAGE-shell:${GITHUB_REF_NAME#v}")" >>"$GITHUB_OUTPUT"
+          minimal=$(crane digest "$IMAGE:${GITHUB_REF_NAME#v}")
+          shell=$(crane digest "$IMAGE-shell:${GITHUB_REF_NAME#v}")
+          printf 'minimal=%s\nshell=%s\n' "$minimal" "$shell" >>"$GITHUB_OUTPUT"
       - uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ vars.IMAGE_NAME }}
