@@ -23,7 +23,9 @@ func TestWrappersShareOneCluster(t *testing.T) {
 		passed       map[string]string // by command
 	}{
 		{"pytest", installWheel, map[string]string{"venv/bin/pytest": "2 passed", "venv/bin/pytest -n 2 --dist loadfile": "2 passed"}},
-		{"node", installBundle, map[string]string{"NO_COLOR=1 npx vitest run": "2 passed", "npx jest 2>&1": "2 passed", "npx ottla version": "ottla v"}},
+		{"node", installBundle, map[string]string{
+			"NO_COLOR=1 npx vitest run": "2 passed", "npx jest 2>&1": "2 passed", "node_modules/.bin/ottla version": "ottla v",
+		}},
 		{"spring", installJar, map[string]string{maven + "test": "Tests run: 2, Failures: 0, Errors: 0"}},
 	} {
 		t.Run(recipe.dir, func(t *testing.T) {
@@ -48,12 +50,16 @@ name = "orders"
 version = "1"
 requires-python = ">=3.10"
 
+[dependency-groups]
+dev = ["ottla"]
+
 [tool.uv]
+no-build-package = ["ottla"]
 sources.ottla.index = "ottla"
 index = [{ name = "ottla", url = "dist", format = "flat", explicit = true }]
 `)
 	out := m.shell(`mkdir dist; cp "$DIST"/*.whl "$DIST"/*.tgz dist; python3 -m venv tool; tool/bin/pip install uv==0.14.0
-		export UV_OFFLINE=1; tool/bin/uv add --dev --no-build-package ottla ottla; tool/bin/uv run ottla version`)
+		export UV_OFFLINE=1; tool/bin/uv sync; tool/bin/uv run ottla version`)
 	contains(t, out, "ottla v"+host.version)
 }
 
