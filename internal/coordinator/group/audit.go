@@ -44,9 +44,11 @@ func (c *committers) isFirst(connection uint64, group string) bool {
 
 // rewinds reports whether a commit moves an offset backwards.
 func (s *shard) rewinds(r *commitRequest) bool {
+	committed := s.offsets.committed[r.groupID]
 	for _, t := range r.topics {
+		ofTopic := committed.of(t.name)
 		for _, p := range t.partitions {
-			if old, ok := s.offsets.committed[r.groupID].get(t.name, p.PartitionIndex); ok && p.CommittedOffset < old.offset {
+			if old, ok := ofTopic.get(p.PartitionIndex); ok && p.CommittedOffset < old.offset {
 				return true
 			}
 		}

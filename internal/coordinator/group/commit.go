@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -58,6 +60,7 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 	for i := range r.topics {
 		t := &r.topics[i]
 		t.errors = make([]int16, len(t.partitions))
+		records = slices.Grow(records, len(t.partitions))
 		for j, p := range t.partitions {
 			metadata := stringOr(p.CommittedMetadata, "")
 			if javaLength(metadata) > s.cfg.OffsetMetadataMaxBytes {

@@ -48,8 +48,9 @@ func (s *Service) resolveTopics(
 		topic, ok, errUnknown := s.findTopic(byID, t.Name, t.TopicId)
 		topicResp := protocol.NewOffsetCommitResponseTopic()
 		topicResp.Name, topicResp.TopicId = t.Name, t.TopicId
-		existing := commitTopic{name: topic.Name, id: topic.ID}
-		var topicPositions []position
+		topicResp.Partitions = make([]protocol.OffsetCommitResponsePartition, 0, len(t.Partitions))
+		existing := commitTopic{name: topic.Name, id: topic.ID, partitions: make([]protocol.OffsetCommitRequestPartition, 0, len(t.Partitions))}
+		topicPositions := make([]position, 0, len(t.Partitions))
 		for _, p := range t.Partitions {
 			partitionResp := protocol.NewOffsetCommitResponsePartition()
 			partitionResp.PartitionIndex = p.PartitionIndex
