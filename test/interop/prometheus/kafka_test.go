@@ -269,8 +269,13 @@ func (m *measured) states() (exact, approximate samples) {
 	exact[lateCount] = m.await(lateCount)
 
 	m.tool("configs --alter --client limited --add-config producer_byte_rate=10000")
-	_, err = produceRequest("copied", 150_000).RequestWith(m.t.Context(), m.newClient("limited").SeedBrokers()[0])
-	shop.Check(m.t, err)
+	shop.Eventually(m.t, func() error { // Kafka's broker can learn of the quota after the tool's response
+		_, err := produceRequest("copied", 150_000).RequestWith(m.t.Context(), m.newClient("limited").SeedBrokers()[0])
+		if err == nil && m.scrape()["kafka_server_produce_byte_rate limited"] == 0 {
+			return errors.New("the quota has counted no write")
+		}
+		return err
+	})
 	for _, key := range []string{"kafka_server_produce_byte_rate limited", "kafka_server_produce_throttle_time limited"} {
 		approximate[key] = m.await(key)
 	}
