@@ -139,7 +139,7 @@ func (r rehearsal) npm(t *testing.T) {
 	contains(t, m.run("node_modules/.bin/ottla", "version"), "ottla v"+host.version)
 	contains(t, m.shell("npm install --global --prefix global ottla; global/bin/ottla version"), "ottla v"+host.version)
 	m.shell("npm uninstall kafkajs") // which the registry lacks
-	for _, b := range r.builds { // one lock file serves all platforms
+	for _, b := range r.builds {     // one lock file serves all platforms
 		m.shell("npm ci --os=" + b.os + " --cpu=" + b.npmCPU())
 		wantBinary(t, m.path("node_modules/"+b.npmName()+"/bin/ottla"), b)
 	}
