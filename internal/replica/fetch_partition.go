@@ -72,7 +72,8 @@ func (p *Partition) serveFollower(log Log, f *Fetch, part *FetchPart, maxBytes i
 // serveConsumer returns committed records, or names a follower that is closer to the consumer. The caller
 // holds mu for reading.
 func (p *Partition) serveConsumer(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	if r.PreferredReplica = p.preferredReadReplica(log, f, part); r.PreferredReplica != NoLeader {
+	r.PreferredReplica = p.preferredReadReplica(log, f, part)
+	if r.PreferredReplica != NoLeader {
 		r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), log.StartOffset(), log.LastStableOffset()
 		return nil
 	}
