@@ -63,6 +63,9 @@ func TestMirrorsOfAnEarlierRelease(t *testing.T) {
 	restartAs(current)
 	write("t-copying", 1)
 	write("paused", 1)
+	if !strings.Contains(servertest.Run(t, "", earlier, "version"), "0.5.0") { // whose failover applied the retention at once
+		tool(current, "mirror apply-retention --mirror m", "Topic t-failed has retention")
+	}
 	tool(current, "mirror apply-retention --mirror m", "No topic is waiting")
 	tool(earlier, "mirror promote --mirror m --quiet-time 0s --timeout 1m", "Topics now writable: 1")
 	tool(current, "mirror verify --mirror m", "3 equal")
