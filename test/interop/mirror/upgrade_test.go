@@ -63,7 +63,7 @@ func TestMirrorsOfAnEarlierRelease(t *testing.T) {
 	restartAs(current)
 	write("t-copying", 1)
 	write("paused", 1)
-	if !strings.Contains(servertest.Run(t, "", earlier, "version"), "0.5.0") { // whose failover applied the retention at once
+	if !strings.Contains(servertest.Run(t, "", earlier, "version"), "ottla v0.4.0") { // as 1e8cee47 calls itself; its failover applied the retention
 		tool(current, "mirror apply-retention --mirror m", "Topic t-failed has retention")
 	}
 	tool(current, "mirror apply-retention --mirror m", "No topic is waiting")
