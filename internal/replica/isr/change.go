@@ -49,7 +49,7 @@ func (t *Tracker) MayJoin(id int32, in Input) bool {
 	missesDeletion := f.LogStart >= 0 && f.LogStart < min(t.deletedBelow, in.LogStart)
 	// A high watermark that stands still says nothing about lag, because writes with acks=1 go on.
 	// A follower that the producers outrun joins all the same, or consumers would never get another record.
-	isCatchingUp := t.isCommitSuspended(in) && !f.isLevel && !f.chase.isLost
+	isCatchingUp := t.isCommitSuspended(in) && !f.isLevel && !f.catchUp.isOutrun
 	return hasCommittedRecords && !missesDeletion && !isCatchingUp && f.isEligible(in)
 }
 

@@ -17,17 +17,17 @@ type Follower struct {
 	caughtUpAt time.Duration // when it last had the leader's whole log, or 0
 	target     target
 	isLevel    bool // its last fetch has reached the leader's log end, or a target that it got while catching up
-	chase      chase
+	catchUp    catchUp
 	holds      holds
 }
 
-// chase is how many records a follower outside the ISR lacked at an earlier fetch.
-type chase struct {
-	lacked    int64
+// catchUp is the lag, in records, that a follower outside the ISR had at an earlier fetch.
+type catchUp struct {
+	lag       int64
 	at        time.Duration
-	lastFetch time.Duration // 0 before the chase has begun
-	// isLost is set if the follower lacks even more after Input.LagMax. It will not catch up with that load.
-	isLost bool
+	lastFetch time.Duration // 0 before the first
+	// isOutrun is set if the lag has grown during Input.LagMax, also while the partition awaited its turn.
+	isOutrun bool
 }
 
 // target is an earlier log end offset of the leader. Under steady load a follower never has the whole log,
@@ -75,7 +75,7 @@ func (t *Tracker) OnFetch(fetch Fetch, in Input) (startMoved, endMoved bool) {
 	startMoved = f.LogStart != fetch.LogStart
 	endMoved = f.LogEnd != fetch.Offset
 	f.isLevel = fetch.Offset >= fetch.LeaderEnd || f.reachesJoiningTarget(fetch, in)
-	f.chase = t.nextChase(f, fetch, in)
+	f.catchUp = t.nextCatchUp(f, fetch, in)
 	f.updateLag(fetch, target{offset: fetch.LeaderEnd, setAt: in.Now, isForJoining: !t.InISR(f.ID)})
 	f.BrokerEpoch = fetch.BrokerEpoch
 	f.LogStart = fetch.LogStart
@@ -93,20 +93,20 @@ func (f *Follower) reachesJoiningTarget(fetch Fetch, in Input) bool {
 	return isRecent && fetch.Offset >= f.target.offset
 }
 
-// nextChase compares a fetch with the one that began the follower's chase. An absence does not count against it.
-func (t *Tracker) nextChase(f *Follower, fetch Fetch, in Input) chase {
-	anew := chase{lacked: fetch.LeaderEnd - fetch.Offset, at: in.Now, lastFetch: in.Now}
-	c := f.chase
+// nextCatchUp compares a fetch with the one that began the current period. An absence does not count against it.
+func (t *Tracker) nextCatchUp(f *Follower, fetch Fetch, in Input) catchUp {
+	anew := catchUp{lag: fetch.LeaderEnd - fetch.Offset, at: in.Now, lastFetch: in.Now}
+	c := f.catchUp
 	switch {
 	case t.InISR(f.ID):
-		return chase{}
+		return catchUp{}
 	case c.lastFetch == 0 || in.Now-c.lastFetch > in.LagMax || fetch.BrokerEpoch != f.BrokerEpoch:
 		return anew
 	case in.Now-c.at < in.LagMax:
 		c.lastFetch = in.Now
 		return c
 	}
-	anew.isLost = anew.lacked > c.lacked
+	anew.isOutrun = anew.lag > c.lag
 	return anew
 }
 

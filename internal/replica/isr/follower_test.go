@@ -10,7 +10,7 @@ import (
 // second 10 to silentTo.
 func joinBelowMinISR(written, copied int64, turn, silentTo int, returnEpoch int8) (second int, lacked int64) {
 	var brokers registrations
-	in := Input{MinISR: 2, LagMax: 30 * time.Second, Brokers: brokers}
+	in := Input{MinISR: 2, LagMax: 29500 * time.Millisecond, Brokers: brokers} // it ends between two fetches
 	var tracker Tracker
 	tracker.Apply(State{Replicas: []int32{1, 2}, ISR: []int32{1}, ELR: []int32{2}, Leader: 1}, in)
 	in.LogEnd = 1000

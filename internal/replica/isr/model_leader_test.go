@@ -89,7 +89,7 @@ func internTracker(t *Tracker) *Tracker {
 	for i := range t.followers {
 		t.followers[i].target = target{isForJoining: true}
 		t.followers[i].isLevel = false
-		t.followers[i].chase = chase{}
+		t.followers[i].catchUp = catchUp{}
 		t.followers[i].holds = holds{}
 	}
 	fields := *t
