@@ -109,6 +109,15 @@ var ErrIdle = errors.New("idle for too long")
 // ErrHandshake marks the error of a failed TLS handshake.
 var ErrHandshake = errors.New("TLS handshake failed")
 
+// PlaintextError is the cause of a failed TLS handshake whose client has sent a frame without TLS.
+type PlaintextError struct {
+	Err   error
+	Start []byte // the first bytes of the frame, without its size
+}
+
+func (e *PlaintextError) Error() string { return e.Err.Error() }
+func (e *PlaintextError) Unwrap() error { return e.Err }
+
 // ErrRefused means that every address of the dialled host refused the connection, so nothing
 // listens on that port. A timeout or an unreachable host is never reported as ErrRefused.
 var ErrRefused = errors.New("connection refused")

@@ -65,6 +65,10 @@ type call struct {
 	done          func(protocol.Response, *env.Buffer, error)
 }
 
+// ProbeClientID names the ApiVersions request by which a controller finds out whether a broker
+// serves requests. The controller sends it in plaintext, also to a TLS listener.
+const ProbeClientID = "controller-probe"
+
 // NewClient makes a client for a fixed address that sends each request in exactly the version
 // given, without a handshake. It is for probes and test drivers; nodes use Dialer.NewClient.
 func NewClient(e env.Env, addr, clientID string) *Client {

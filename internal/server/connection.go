@@ -334,7 +334,7 @@ func (conn *connection) Closed(_ env.Conn, err error) {
 	case errors.Is(err, env.ErrFileRead):
 		conn.server.env.Logger().Error("Closed a connection because its response could not be read from disk; check the disk",
 			"peer", conn.remote, "error", err)
-	case errors.Is(err, env.ErrHandshake):
+	case errors.Is(err, env.ErrHandshake) && !isControllerProbe(err):
 		conn.logFailedLogin(err)
 	case errors.Is(err, env.ErrIdle):
 		conn.server.env.Logger().Debug("Closing idle connection", "peer", conn.remote, "listener", conn.listener.name)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/certs"
 	mechanisms "github.com/ottla-io/ottla/internal/security/sasl"
@@ -160,6 +161,17 @@ func (conn *connection) rejectLogin(reason error, afterDelay func()) {
 	conn.logFailedLogin(reason)
 	conn.closeAfterResponses()
 	conn.server.env.AfterFunc(conn.login.profile.FailureDelay, afterDelay)
+}
+
+// isControllerProbe reports whether a TLS handshake has failed on a controller's probe, which is no
+// attempt to log in. A client that imitates one gains no more than by sending nothing.
+func isControllerProbe(handshake error) bool {
+	plaintext, ok := errors.AsType[*env.PlaintextError](handshake)
+	if !ok {
+		return false
+	}
+	h, err := parseHeader(plaintext.Start)
+	return err == nil && h.key == protocol.KeyApiVersions && string(h.clientID) == rpc.ProbeClientID
 }
 
 // logFailedLogin counts and logs a failed login, with the user name that the client claimed, if any.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -108,6 +109,30 @@ func TestStalledHandshakes(t *testing.T) {
 		check(t, err)
 		check(t, c.Close())
 		n.WaitFor(t, logged)
+	}
+}
+
+func TestControllersProbeIsNoFailedLogin(t *testing.T) {
+	t.Parallel()
+	p, m := newPKI(t), newMetrics(t)
+	n := start(t, "SSL", p.settings(p.issue("node", time.Hour)), m.setting())
+	const probe = "controller-probe" // as the controllers of every release name it
+	for _, id := range []string{probe, probe, probe, "console-producer"} {
+		c, err := net.Dial("tcp", n.addr)
+		check(t, err)
+		check(t, c.SetDeadline(time.Now().Add(patience)))
+		_, err = c.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(id)).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0))
+		check(t, err)
+		response, err := io.ReadAll(c)
+		check(t, err)
+		check(t, c.Close())
+		if len(response) > 0 {
+			t.Errorf("%s got the response %q without TLS", id, response)
+		}
+	}
+	n.WaitFor(t, "the client does not use TLS")
+	if failed := m.value("kafka_server_socketservermetrics_failed_authentication_total"); failed != 1 {
+		t.Errorf("the node counts %v failed logins, want only the producer's", failed)
 	}
 }
 

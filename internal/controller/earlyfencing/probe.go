@@ -54,7 +54,7 @@ func (d *Detector) probeAll(addrs []string, p probe, done func([]probeResult)) {
 // probeRequest sends ApiVersions in plaintext. A live TLS listener responds by closing the
 // connection, which also shows that it is alive.
 func (d *Detector) probeRequest(addr string, done func(probeResult)) {
-	client := rpc.NewClient(d.Env, addr, "controller-probe")
+	client := rpc.NewClient(d.Env, addr, rpc.ProbeClientID)
 	client.Send(protocol.NewApiVersionsRequest(), 0, requestProbeTimeout, func(_ protocol.Response, err error) {
 		client.Close()
 		done(probeResult{err: err})

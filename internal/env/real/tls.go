@@ -1,6 +1,7 @@
 package real
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -42,10 +43,24 @@ func (k *conn) handshake(timeout time.Duration) bool {
 	go func() { done <- c.HandshakeContext(ctx) }()
 	err := <-done
 	socket.inHandshake = false
-	if err != nil {
-		k.closeWith(handshakeError(err))
+	if err == nil {
+		return true
 	}
-	return err == nil
+	if socket.plaintext != nil {
+		err = &env.PlaintextError{Err: err, Start: socket.plaintext}
+	}
+	k.closeWith(handshakeError(err))
+	return false
+}
+
+// plaintextStart returns the start of the frame in a client's first bytes, or nil. The size of a
+// frame below 16 MiB begins with a zero, which no TLS record does.
+func plaintextStart(first []byte) []byte {
+	const sizeBytes, keptBytes = 4, 64
+	if len(first) <= sizeBytes || first[0] != 0 {
+		return nil
+	}
+	return bytes.Clone(first[sizeBytes:min(len(first), sizeBytes+keptBytes)])
 }
 
 // handshakeError marks err as env.ErrHandshake, unless the peer simply disconnected, as health
@@ -68,6 +83,7 @@ type batchingConn struct {
 
 	inHandshake    bool // set only on accepted connections
 	handshakeBytes int
+	plaintext      []byte // the start of a frame that came in place of the handshake
 
 	mu        sync.Mutex  // needed because crypto/tls can also write during a Read
 	collected *env.Buffer // while set, Write appends to this buffer instead of the socket
@@ -83,6 +99,9 @@ func (c *batchingConn) Read(p []byte) (int, error) {
 		return 0, errLongHandshake
 	}
 	n, err := c.read(p[:min(len(p), maxHandshakeBytes-c.handshakeBytes)])
+	if c.handshakeBytes == 0 && n > 0 {
+		c.plaintext = plaintextStart(p[:n])
+	}
 	c.handshakeBytes += n
 	return n, err
 }
