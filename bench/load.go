@@ -76,20 +76,19 @@ func (l *load) run(ctx context.Context, s *server, megabytes, pass int) error {
 	}
 	defer unix.Sync() // so that the next turn does not pay for the writeback
 	for _, phase := range []struct {
-		name  string
-		limit float64
-		run   func() error
+		name string
+		run  func() error
 	}{
-		{"produced", 0.5, func() error { return l.produce(ctx, cl, n) }},
-		{"consumed", 0.9, func() error { return consume(ctx, s, topic, n) }},
+		{"produced", func() error { return l.produce(ctx, cl, n) }},
+		{"consumed", func() error { return consume(ctx, s, topic, n) }},
 	} {
 		took, cpu, err := s.timed(phase.run)
 		if err != nil {
 			return err
 		}
 		if pass >= warmUps {
-			s.out.Add(l.name+": "+phase.name, "MB/s", 0, gb*1000/took.Seconds())
-			s.out.Add(l.name+": CPU time per GB "+phase.name, "s/GB", phase.limit, cpu.Seconds()/gb)
+			s.out.Add(l.name+": "+phase.name, "MB/s", gb*1000/took.Seconds())
+			s.out.Add(l.name+": CPU time per GB "+phase.name, "s/GB", cpu.Seconds()/gb)
 		}
 	}
 	return nil

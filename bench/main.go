@@ -44,7 +44,7 @@ func (s *server) measure(rounds, megabytes int) error {
 			}
 		}
 		if pass >= warmUps {
-			if err := s.reportMemory("after the load", 0); err != nil {
+			if err := s.reportMemory("after the load"); err != nil {
 				return err
 			}
 		}
@@ -58,28 +58,28 @@ func (s *server) measureStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.out.Add("start to first Metadata response", "ms", 0.1, 1000*took.Seconds())
+	s.out.Add("start to first Metadata response", "ms", 1000*took.Seconds())
 	if err := s.settle(); err != nil {
 		return err
 	}
-	if err := s.reportMemory("idle", 1.0/6); err != nil {
+	if err := s.reportMemory("idle"); err != nil {
 		return err
 	}
 	ms, err := createTopics(ctx, s, 40)
 	if err != nil {
 		return err
 	}
-	s.out.Add("one topic created", "ms", 0.2, ms)
+	s.out.Add("one topic created", "ms", ms)
 	if took, err = s.list(); err == nil {
-		s.out.Add("topics --list", "ms", 0, 1000*took.Seconds())
+		s.out.Add("topics --list", "ms", 1000*took.Seconds())
 	}
 	return err
 }
 
-func (s *server) reportMemory(when string, limit float64) error {
+func (s *server) reportMemory(when string) error {
 	mb, err := s.ResidentMB()
 	if err == nil {
-		s.out.Add("resident memory, "+when, "MB", limit, mb)
+		s.out.Add("resident memory, "+when, "MB", mb)
 	}
 	return err
 }

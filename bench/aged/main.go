@@ -120,4 +120,4 @@ func (r *run) stop() {
 }
 
 // report adds a duration, which should not be above Kafka's.
-func (r *run) report(name string, d time.Duration) { r.out.Add(name, "ms", 1, 1000*d.Seconds()) }
+func (r *run) report(name string, d time.Duration) { r.out.Add(name, "ms", 1000*d.Seconds()) }

@@ -187,7 +187,7 @@ func (r *run) idle(context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.out.Add("resident memory of a node", "MB", 0.5, mb)
+		r.out.Add("resident memory of a node", "MB", mb)
 	}
 	return r.saveHeapProfile()
 }

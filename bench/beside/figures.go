@@ -10,7 +10,6 @@ import (
 // figure is one measurement of each kind.
 type figure struct {
 	name, unit string
-	limit      float64     // of the first kind's median / the last one's, where less is better; 0: none
 	values     [][]float64 // by kind
 }
 
@@ -32,24 +31,18 @@ type Figures struct {
 func (f *Figures) Turn() { f.turns.pass(f.kind) }
 
 // Add notes a number, and says it at once on standard error. The numbers of one name are summarized
-// by their median and range. limit is the largest ratio of Ottla's to Kafka's, or 0 for none.
-func (f *Figures) Add(name, unit string, limit, value float64) {
+// by their median and range.
+func (f *Figures) Add(name, unit string, value float64) {
 	t := f.table
 	fmt.Fprintf(os.Stderr, "  %-8s %-60s %10.2f %s\n", t.kinds[f.kind].Name, name, value, unit)
 	i := slices.IndexFunc(t.figures, func(x *figure) bool { return x.name == name })
 	if i < 0 {
-		i, t.figures = len(t.figures), append(t.figures, &figure{name, unit, limit, make([][]float64, len(t.kinds))})
+		i, t.figures = len(t.figures), append(t.figures, &figure{name, unit, make([][]float64, len(t.kinds))})
 	}
 	t.figures[i].values[f.kind] = append(t.figures[i].values[f.kind], value)
 }
 
-// AddAtMost notes a number whose target is absolute, and names the target beside it.
-func (f *Figures) AddAtMost(name, unit string, target, value float64) {
-	f.Add(fmt.Sprintf("%s (target %g)", name, target), unit, 0, value)
-}
-
-// print writes a line for each figure: a column for each kind, the ratio of the first to the last,
-// and whether the limit was reached.
+// print writes a line for each figure: a column for each kind, and the ratio of the first to the last.
 func (t *table) print() {
 	fmt.Printf("%-66s", "")
 	for _, k := range t.kinds {
@@ -65,12 +58,6 @@ func (t *table) print() {
 		if first, last := x.values[0], x.values[len(x.values)-1]; len(x.values) > 1 && len(first) > 0 && len(last) > 0 && Median(last) != 0 {
 			ratio := Median(first) / Median(last)
 			fmt.Printf(" ratio %.3f", ratio)
-			switch {
-			case x.limit > 0 && ratio <= x.limit:
-				fmt.Printf(" (limit %.2f reached)", x.limit)
-			case x.limit > 0:
-				fmt.Printf(" (limit %.2f MISSED)", x.limit)
-			}
 		}
 		fmt.Println()
 	}

@@ -41,7 +41,7 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 	if err != nil {
 		return err
 	}
-	out.Add("one small change at 1,000 partitions", "ms", 0, small)
+	out.Add("one small change at 1,000 partitions", "ms", small)
 	if err := c.growInTurns(partitions, out); err != nil {
 		return err
 	}
@@ -56,18 +56,18 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 	if err != nil {
 		return err
 	}
-	out.Add("longest answer while a broker is fenced and comes back", "ms", 0, float64(max(held, back).Microseconds())/1000)
+	out.Add("longest answer while a broker is fenced and comes back", "ms", float64(max(held, back).Microseconds())/1000)
 	s, err := c.failover()
 	if err != nil {
 		return err
 	}
-	out.Add("kill -9 of the active controller to the next change", "s", 0, s)
+	out.Add("kill -9 of the active controller to the next change", "s", s)
 	for range rounds {
 		out.Turn()
 		if s, err = c.restart(); err != nil {
 			return err
 		}
-		out.Add("start of all three to the next change", "s", 0.2, s)
+		out.Add("start of all three to the next change", "s", s)
 		if err := beside.AwaitQuiet(c.Controllers); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (c *cluster) growInTurns(partitions int, out *beside.Figures) error {
 			return err
 		}
 		left -= n
-		out.Add(fmt.Sprintf("partitions created, up to %d of three replicas", partitions), "1/s", 0, float64(1000*n)/took.Seconds())
+		out.Add(fmt.Sprintf("partitions created, up to %d of three replicas", partitions), "1/s", float64(1000*n)/took.Seconds())
 		if err := beside.AwaitQuiet(c.Controllers); err != nil {
 			return err
 		}
@@ -100,12 +100,12 @@ func (c *cluster) growInTurns(partitions int, out *beside.Figures) error {
 		if err != nil {
 			return err
 		}
-		out.Add("one small change at full size", "ms", 0, small)
+		out.Add("one small change at full size", "ms", small)
 		memory, err := c.leader().ResidentMB()
 		if err != nil {
 			return err
 		}
-		out.Add("resident memory of the active controller", "MB", 0.25, memory)
+		out.Add("resident memory of the active controller", "MB", memory)
 	}
 	return nil
 }

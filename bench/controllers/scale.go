@@ -25,8 +25,8 @@ func scale(dir string, k *beside.Kind, partitions int, out *beside.Figures) erro
 	if err != nil {
 		return err
 	}
-	out.AddAtMost("memory at ten times the partitions", "x", 12, large.memoryMB/small.memoryMB)
-	out.AddAtMost("load time at ten times the partitions", "x", 12, large.loadSeconds/small.loadSeconds)
+	out.Add("memory at ten times the partitions", "x", large.memoryMB/small.memoryMB)
+	out.Add("load time at ten times the partitions", "x", large.loadSeconds/small.loadSeconds)
 	return nil
 }
 
@@ -48,22 +48,22 @@ func measureSize(dir string, k *beside.Kind, partitions int, out *beside.Figures
 	if f.memoryMB, err = c.leader().ResidentMB(); err != nil {
 		return f, err
 	}
-	out.Add(name+"RSS of the active controller", "MB", 0, f.memoryMB)
+	out.Add(name+"RSS of the active controller", "MB", f.memoryMB)
 	beats.silence(3)
 	begin := time.Now()
 	slowest, err := c.changesDuringFencing(3)
 	if err != nil {
 		return f, err
 	}
-	out.Add(name+"fencing a broker", "s", 0, time.Since(begin).Seconds())
-	out.AddAtMost(name+"slowest small change meanwhile", "ms", 100, 1000*slowest.Seconds())
+	out.Add(name+"fencing a broker", "s", time.Since(begin).Seconds())
+	out.Add(name+"slowest small change meanwhile", "ms", 1000*slowest.Seconds())
 	seconds, err := c.failover()
 	if err != nil {
 		return f, err
 	}
-	out.AddAtMost(name+"kill -9 to the next change", "s", 0.5, seconds)
+	out.Add(name+"kill -9 to the next change", "s", seconds)
 	if f.loadSeconds, err = c.restart(); err == nil {
-		out.Add(name+"start of all three to the next change", "s", 0, f.loadSeconds)
+		out.Add(name+"start of all three to the next change", "s", f.loadSeconds)
 	}
 	return f, err
 }

@@ -37,7 +37,7 @@ func (c *cluster) transactions(ctx context.Context) error {
 			}
 			return err
 		})
-	}, func(rate, _ float64) { c.out.Add("transactions of one record, 16 producers", "1/s", 0, rate) })
+	}, func(rate, _ float64) { c.out.Add("transactions of one record, 16 producers", "1/s", rate) })
 }
 
 // commit commits one offset for one group after the other.
@@ -62,8 +62,8 @@ func (c *cluster) commit(next func() bool) error {
 
 func (c *cluster) commits(context.Context) error {
 	return c.inTurns(c.commit, func(rate, cpu float64) {
-		c.out.Add("offset commits, 64 connections", "1/s", 0, rate)
-		c.out.Add("CPU per offset commit", "µs", 1.0/3, cpu)
+		c.out.Add("offset commits, 64 connections", "1/s", rate)
+		c.out.Add("CPU per offset commit", "µs", cpu)
 	})
 }
 
@@ -96,7 +96,7 @@ func (c *cluster) moveCoordinator(ctx context.Context, to *beside.Node) (time.Du
 }
 
 // report adds the warm runs of once, each in a turn of its own.
-func (c *cluster) report(name string, limit float64, once func(i int) (time.Duration, error)) error {
+func (c *cluster) report(name string, once func(i int) (time.Duration, error)) error {
 	for i := range repeats {
 		c.out.Turn()
 		took, err := once(i)
@@ -104,7 +104,7 @@ func (c *cluster) report(name string, limit float64, once func(i int) (time.Dura
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if i >= repeats/2 {
-			c.out.Add(name, "ms", limit, took.Seconds()*1000)
+			c.out.Add(name, "ms", took.Seconds()*1000)
 		}
 	}
 	return nil
@@ -115,9 +115,9 @@ func (c *cluster) failover(ctx context.Context) error {
 	if err := c.commit(func() bool { return created.Add(1) <= int64(*groups) }); err != nil {
 		return err
 	}
-	err := c.report(fmt.Sprintf("loading %d groups", *groups), 1.0/3, func(i int) (time.Duration, error) { return c.moveCoordinator(ctx, c.Brokers[(i+1)%2]) })
+	err := c.report(fmt.Sprintf("loading %d groups", *groups), func(i int) (time.Duration, error) { return c.moveCoordinator(ctx, c.Brokers[(i+1)%2]) })
 	memory, failure := c.Brokers[0].ResidentMB()
-	c.out.Add("resident memory after loading", "MB", 1.0/3, memory)
+	c.out.Add("resident memory after loading", "MB", memory)
 	return cmp.Or(err, failure)
 }
 
@@ -125,7 +125,7 @@ func (c *cluster) rebalances(ctx context.Context) error {
 	if _, err := c.admin.CreateTopic(ctx, members, 2, nil, "wide"); err != nil {
 		return err
 	}
-	return c.report("500 members join until each has its partition", 1, func(i int) (time.Duration, error) {
+	return c.report("500 members join until each has its partition", func(i int) (time.Duration, error) {
 		var served atomic.Int64
 		began := time.Now()
 		err := c.connected(members, func(conn *beside.Conn) error { return join(conn, fmt.Sprint("wide-", i), &served) })

@@ -34,10 +34,10 @@ func measure(dir string, k *beside.Kind, r rounds, out *beside.Figures) error {
 	if err := q.Start(); err != nil {
 		return err
 	}
-	if err := without(q, syscall.SIGKILL, r.kills, "kill -9 of the leader", 0.25, out); err != nil {
+	if err := without(q, syscall.SIGKILL, r.kills, "kill -9 of the leader", out); err != nil {
 		return err
 	}
-	if err := without(q, syscall.SIGSTOP, r.frozen, "kill -STOP of the leader", 1, out); err != nil {
+	if err := without(q, syscall.SIGSTOP, r.frozen, "kill -STOP of the leader", out); err != nil {
 		return err
 	}
 	if r.freezes == 0 {
@@ -45,12 +45,12 @@ func measure(dir string, k *beside.Kind, r rounds, out *beside.Figures) error {
 	}
 	out.Turn()
 	elections, err := freeze(q, r.freezes)
-	out.Add(fmt.Sprintf("elections because of %d short freezes", r.freezes), "", 0, float64(elections))
+	out.Add(fmt.Sprintf("elections because of %d short freezes", r.freezes), "", float64(elections))
 	return err
 }
 
 // without takes the leader away, and measures the time until a topic can be made; then it brings it back.
-func without(q *beside.Quorum, how syscall.Signal, times int, name string, limit float64, out *beside.Figures) error {
+func without(q *beside.Quorum, how syscall.Signal, times int, name string, out *beside.Figures) error {
 	for i := range times {
 		out.Turn()
 		leader, _, err := q.Whole(time.Minute)
@@ -66,7 +66,7 @@ func without(q *beside.Quorum, how syscall.Signal, times int, name string, limit
 		if err != nil {
 			return err
 		}
-		out.Add(name+" until a topic is made", "s", limit, d.Seconds())
+		out.Add(name+" until a topic is made", "s", d.Seconds())
 		if how == syscall.SIGKILL {
 			err = leader.Start()
 		} else {

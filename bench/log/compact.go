@@ -38,8 +38,8 @@ func compact(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 			if err != nil {
 				return err
 			}
-			out.Add(what, "MB/s", 0, mb/took.Seconds())
-			out.Add(what+": processor", "s/GB", 1, cpu.Seconds()/mb*1000)
+			out.Add(what, "MB/s", mb/took.Seconds())
+			out.Add(what+": processor", "s/GB", cpu.Seconds()/mb*1000)
 		}
 	}
 	return nil

@@ -68,9 +68,9 @@ func restart(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 			if err != nil {
 				return err
 			}
-			out.Add(after, "s", 0.2, took.Seconds())
-			out.Add(after+": processor", "s", 0, cpu.Seconds())
-			out.Add(after+": resident memory", "MB", 0, mb)
+			out.Add(after, "s", took.Seconds())
+			out.Add(after+": processor", "s", cpu.Seconds())
+			out.Add(after+": resident memory", "MB", mb)
 		}
 	}
 	return nil

@@ -79,7 +79,7 @@ func (b *bench) measure(ctx context.Context) (failures error) {
 
 // add reports a figure.
 func (b *bench) add(name, unit string, value float64) {
-	b.out.Add(name, unit, 0, value)
+	b.out.Add(name, unit, value)
 }
 
 // start starts a node that stopNodes ends, and waits until it serves clients.

@@ -159,7 +159,7 @@ func (s *system) limit() limit { return limit{s.window, s.megabytes} }
 
 // add reports a figure.
 func (s *system) add(name, unit string, value float64) {
-	s.out.Add(name, unit, 0, value)
+	s.out.Add(name, unit, value)
 }
 
 // at is the name of a figure at a round trip.

@@ -283,7 +283,7 @@ func (c *cluster) tool(args ...string) *exec.Cmd {
 }
 
 func (c *cluster) report(what, unit string, value float64) {
-	c.out.Add(c.name+": "+what, unit, 0, value)
+	c.out.Add(c.name+": "+what, unit, value)
 }
 
 // eventually repeats try until it succeeds or the time is over. Each attempt has five seconds.

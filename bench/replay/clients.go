@@ -70,8 +70,8 @@ func (r *run) liveLatencies(ctx context.Context, d time.Duration) ([]time.Durati
 
 func (r *run) reportLatencies(name string, latencies []time.Duration) {
 	slices.Sort(latencies)
-	r.out.Add(name+": live median", "ms", 0, 1000*latencies[len(latencies)/2].Seconds())
-	r.out.Add(name+": live p99", "ms", 0, 1000*latencies[len(latencies)*99/100].Seconds())
+	r.out.Add(name+": live median", "ms", 1000*latencies[len(latencies)/2].Seconds())
+	r.out.Add(name+": live p99", "ms", 1000*latencies[len(latencies)*99/100].Seconds())
 }
 
 // replay is a set of consumers with the default fetch sizes.

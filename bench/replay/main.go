@@ -136,7 +136,7 @@ func (r *run) writeOldRecords(ctx context.Context) error {
 	began := time.Now()
 	n, err := io.CopyN(io.Discard, f, movedMB/2*1e6)
 	r.diskRate = float64(n) / 1e6 / time.Since(began).Seconds()
-	r.out.Add("the disk, for one sequential reader", "MB/s", 0, r.diskRate)
+	r.out.Add("the disk, for one sequential reader", "MB/s", r.diskRate)
 	return err
 }
 
@@ -197,9 +197,9 @@ func (r *run) measureReplay(ctx context.Context, consumers int, withFollower boo
 		return err
 	}
 	r.reportLatencies(name, latencies)
-	r.out.Add(name+": replay, of the disk's rate", "%", 0, 100*rate/r.diskRate)
+	r.out.Add(name+": replay, of the disk's rate", "%", 100*rate/r.diskRate)
 	threads, err := r.cluster.Brokers[0].Threads()
-	r.out.Add(name+": threads of the leader", "", 0, threads)
+	r.out.Add(name+": threads of the leader", "", threads)
 	if err != nil || !withFollower {
 		return err
 	}
@@ -238,6 +238,6 @@ func (r *run) measureNewFollower(ctx context.Context, name string) error {
 	if info, err := os.Stat(segmentOf(r.cluster.Brokers[1], movedTopic)); err == nil {
 		copied = float64(info.Size()) / 1e6
 	}
-	r.out.Add(name+": a new follower copies", "MB/s", 0, copied/copyTime.Seconds())
+	r.out.Add(name+": a new follower copies", "MB/s", copied/copyTime.Seconds())
 	return assign(1)
 }

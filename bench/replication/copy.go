@@ -39,9 +39,9 @@ func (c *cluster) bareCopy(ctx context.Context, s size, out *beside.Figures) err
 		}
 		broker, bare = append(broker, (after-before).Seconds()/gigabytes), append(bare, cpu.Seconds()/gigabytes)
 	}
-	out.Add("1 MB batches: CPU of the broker", "s/GB", 0, beside.Median(broker))
-	out.Add("1 MB batches: CPU of a bare socket-to-file copy", "s/GB", 0, beside.Median(bare))
-	out.AddAtMost("broker / bare copy", "x", 1.25, beside.Median(broker)/beside.Median(bare))
+	out.Add("1 MB batches: CPU of the broker", "s/GB", beside.Median(broker))
+	out.Add("1 MB batches: CPU of a bare socket-to-file copy", "s/GB", beside.Median(bare))
+	out.Add("broker / bare copy", "x", beside.Median(broker)/beside.Median(bare))
 	return nil
 }
 

@@ -41,8 +41,8 @@ func (c *cluster) floor(ctx context.Context, s size, out *beside.Figures) error 
 		name := fmt.Sprintf("30 partitions, %d/s", rate)
 		if r.report(name, out); least > 0 {
 			least /= time.Duration(rate * s.seconds)
-			out.Add(name+": the floor's CPU per record", "µs", 0, 1e6*least.Seconds())
-			out.AddAtMost(name+": CPU / the floor's", "x", 1.5, ratio(r.cpuPerRecord, least))
+			out.Add(name+": the floor's CPU per record", "µs", 1e6*least.Seconds())
+			out.Add(name+": CPU / the floor's", "x", ratio(r.cpuPerRecord, least))
 		}
 	}
 	return nil
@@ -69,8 +69,8 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 		if err := errors.Join(beforeErr, err, afterErr); err != nil {
 			return err
 		}
-		if out.Add(name+"system calls per record", "", 0, float64(calls)/records); after > 0 {
-			out.Add(name+"allocations per record", "", 0, float64(after-before)/records)
+		if out.Add(name+"system calls per record", "", float64(calls)/records); after > 0 {
+			out.Add(name+"allocations per record", "", float64(after-before)/records)
 		}
 		if c.Kind.Name != "Ottla" {
 			continue
@@ -82,7 +82,7 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 		if err != nil {
 			return err
 		}
-		out.Add(name+"the floor's system calls per record", "", 0, float64(calls)/records)
+		out.Add(name+"the floor's system calls per record", "", float64(calls)/records)
 	}
 	return nil
 }

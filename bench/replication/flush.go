@@ -49,7 +49,7 @@ func (c *cluster) flush(ctx context.Context, s size, out *beside.Figures) error 
 		if err != nil {
 			return err
 		}
-		out.Add(name+"with / without flush.messages=1: p99", "x", 0, ratio(with.p99, without.p99))
+		out.Add(name+"with / without flush.messages=1: p99", "x", ratio(with.p99, without.p99))
 	}
 	return nil
 }
@@ -63,9 +63,9 @@ func (c *cluster) ceiling(flushed bool) step {
 		}
 		rate, err := c.highestRate(ctx, topic, max(s.seconds/4, 3), out)
 		if name := "highest rate with a p99 under 100 ms"; err == nil && flushed {
-			out.Add(name+", flush.messages=1", "1/s", 0, float64(rate))
+			out.Add(name+", flush.messages=1", "1/s", float64(rate))
 		} else if err == nil {
-			out.Add(name, "1/s", 0, float64(rate))
+			out.Add(name, "1/s", float64(rate))
 		}
 		return err
 	}

@@ -37,9 +37,9 @@ type cost struct {
 }
 
 func (r cost) report(name string, out *beside.Figures) {
-	out.Add(name+": p50", "ms", 0, 1000*r.p50.Seconds())
-	out.Add(name+": p99", "ms", 0, 1000*r.p99.Seconds())
-	out.Add(name+": CPU per record", "µs", 0, 1e6*r.cpuPerRecord.Seconds())
+	out.Add(name+": p50", "ms", 1000*r.p50.Seconds())
+	out.Add(name+": p99", "ms", 1000*r.p99.Seconds())
+	out.Add(name+": CPU per record", "µs", 1e6*r.cpuPerRecord.Seconds())
 }
 
 func ratio(a, b time.Duration) float64 { return a.Seconds() / b.Seconds() }

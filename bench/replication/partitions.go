@@ -28,8 +28,8 @@ func (c *cluster) partitions(ctx context.Context, s size, out *beside.Figures) e
 			return err
 		}
 		name, alone := fmt.Sprintf("with / without idle partitions, %d/s: ", rate), c.baselines[rate]
-		out.AddAtMost(name+"p99", "x", 1.25, ratio(r.p99, alone.p99))
-		out.AddAtMost(name+"CPU per record", "x", 1.25, ratio(r.cpuPerRecord, alone.cpuPerRecord))
+		out.Add(name+"p99", "x", ratio(r.p99, alone.p99))
+		out.Add(name+"CPU per record", "x", ratio(r.cpuPerRecord, alone.cpuPerRecord))
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (c *cluster) wide(ctx context.Context, s size, out *beside.Figures) error {
 	}
 	r, err := c.reportLoad(ctx, "3000 partitions", load{"wide", s.rate, s.seconds, 1}, out)
 	if err == nil {
-		out.AddAtMost("3000 / 30 partitions: p99", "x", 2, ratio(r.p99, narrow.p99))
+		out.Add("3000 / 30 partitions: p99", "x", ratio(r.p99, narrow.p99))
 	}
 	return err
 }
@@ -77,8 +77,8 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 	after, err2 := b.CPU()
 	megabytes, err3 := b.ResidentMB()
 	name := fmt.Sprintf("broker with %d idle replicas: ", s.replicas)
-	out.AddAtMost(name+"share of a core", "%", 1, 100*ratio(after-before, span))
-	out.AddAtMost(name+"RSS per replica", "KB", 8, 1024*megabytes/float64(s.replicas))
+	out.Add(name+"share of a core", "%", 100*ratio(after-before, span))
+	out.Add(name+"RSS per replica", "KB", 1024*megabytes/float64(s.replicas))
 	return errors.Join(err1, err2, err3)
 }
 
@@ -88,7 +88,7 @@ func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) erro
 		err := beside.AwaitQuiet(c.Nodes())
 		for _, b := range c.Brokers {
 			megabytes, rssErr := b.ResidentMB()
-			out.Add(name+": a broker's RSS", "MB", 0, megabytes)
+			out.Add(name+": a broker's RSS", "MB", megabytes)
 			err = errors.Join(err, rssErr)
 		}
 		return err

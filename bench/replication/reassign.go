@@ -67,9 +67,9 @@ func (c *cluster) reassign(ctx context.Context, _ size, out *beside.Figures) err
 	if err != nil {
 		return err
 	}
-	out.Add(fmt.Sprintf("%d partitions moved: copied, with a throttle of %.1f MB/s", moved, moveRate/1e6), "MB/s", 0, moved*1.0/took.Seconds())
-	out.Add("500 records a second: p99 until acknowledged, before", "ms", 0, p99(idle))
-	out.Add("the same while partitions are moved", "ms", 0, p99(during.times))
+	out.Add(fmt.Sprintf("%d partitions moved: copied, with a throttle of %.1f MB/s", moved, moveRate/1e6), "MB/s", moved*1.0/took.Seconds())
+	out.Add("500 records a second: p99 until acknowledged, before", "ms", p99(idle))
+	out.Add("the same while partitions are moved", "ms", p99(during.times))
 	return nil
 }
 

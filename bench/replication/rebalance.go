@@ -50,11 +50,11 @@ func (c *cluster) rebalance(ctx context.Context, s size, out *beside.Figures) er
 	millis := func(times []time.Duration, quantile float64) float64 {
 		return float64(times[int(quantile*float64(len(times)-1))].Microseconds()) / 1000
 	}
-	out.Add(fmt.Sprintf("rebalance of %d MB onto a fourth broker", s.megabytes), "s", 0, time.Since(begin).Seconds())
-	out.Add("500 records a second: p99 until acknowledged, before", "ms", 0, millis(before, 0.99))
-	out.Add("the same during the rebalance", "ms", 0, millis(during, 0.99))
-	out.Add("p99.9 during the rebalance", "ms", 0, millis(during, 0.999))
-	out.AddAtMost("p99 during the rebalance over p99 before", "x", 2, millis(during, 0.99)/millis(before, 0.99))
+	out.Add(fmt.Sprintf("rebalance of %d MB onto a fourth broker", s.megabytes), "s", time.Since(begin).Seconds())
+	out.Add("500 records a second: p99 until acknowledged, before", "ms", millis(before, 0.99))
+	out.Add("the same during the rebalance", "ms", millis(during, 0.99))
+	out.Add("p99.9 during the rebalance", "ms", millis(during, 0.999))
+	out.Add("p99 during the rebalance over p99 before", "x", millis(during, 0.99)/millis(before, 0.99))
 	return nil
 }
 

@@ -56,7 +56,7 @@ func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error 
 		if err != nil {
 			return err
 		}
-		out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", rate), "", 0, float64(rate)*r.cpuPerRecord.Seconds())
+		out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", rate), "", float64(rate)*r.cpuPerRecord.Seconds())
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (c *cluster) backlog(ctx context.Context, s size, out *beside.Figures) erro
 	if err = errors.Join(err, drainer.Wait()); err == nil {
 		r.report(fmt.Sprintf("beside a cold backlog, %d/s", keyedRate), out)
 	}
-	out.Add("backlog drained meanwhile", "MB/s", 0, float64(records)*recordSize/1e6/time.Since(begin).Seconds())
+	out.Add("backlog drained meanwhile", "MB/s", float64(records)*recordSize/1e6/time.Since(begin).Seconds())
 	return err
 }
 

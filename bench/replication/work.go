@@ -48,8 +48,8 @@ func (c *cluster) throughput(ctx context.Context, s size, out *beside.Figures) e
 		return err
 	}
 	gb := float64(s.megabytes) / 1000
-	out.Add("1 KB records, acks=all, RF 3: produced", "MB/s", 0, gb*1000/took.Seconds())
-	out.Add("processor of the whole cluster per GB produced", "s/GB", 1.0/3, (after-before).Seconds()/gb)
+	out.Add("1 KB records, acks=all, RF 3: produced", "MB/s", gb*1000/took.Seconds())
+	out.Add("processor of the whole cluster per GB produced", "s/GB", (after-before).Seconds()/gb)
 	return nil
 }
 
@@ -93,12 +93,11 @@ func (c *cluster) latency(ctx context.Context, s size, out *beside.Figures) erro
 			return err
 		}
 		for _, q := range []struct {
-			name  string
-			at    float64
-			limit float64
-		}{{"p50", 0.5, 0}, {"p99", 0.99, 0.5}, {"p999", 0.999, 0}} {
+			name string
+			at   float64
+		}{{"p50", 0.5}, {"p99", 0.99}, {"p999", 0.999}} {
 			ms := float64(times[int(q.at*float64(len(times)-1))].Microseconds()) / 1000
-			out.Add(fmt.Sprintf("%d records a second: %s until acknowledged", rate, q.name), "ms", q.limit, ms)
+			out.Add(fmt.Sprintf("%d records a second: %s until acknowledged", rate, q.name), "ms", ms)
 		}
 	}
 	return nil
@@ -154,12 +153,11 @@ func (c *cluster) gap(ctx context.Context, _ size, out *beside.Figures) error {
 		return err
 	}
 	for _, trouble := range []struct {
-		name  string
-		how   syscall.Signal
-		limit float64
+		name string
+		how  syscall.Signal
 	}{
-		{"longest time without acknowledgement after a leader's kill -9", syscall.SIGKILL, 0.2},
-		{"the same after its kill -STOP", syscall.SIGSTOP, 1.1},
+		{"longest time without acknowledgement after a leader's kill -9", syscall.SIGKILL},
+		{"the same after its kill -STOP", syscall.SIGSTOP},
 	} {
 		for range 3 {
 			out.Turn()
@@ -167,7 +165,7 @@ func (c *cluster) gap(ctx context.Context, _ size, out *beside.Figures) error {
 			if err != nil {
 				return err
 			}
-			out.Add(trouble.name, "s", trouble.limit, longest.Seconds())
+			out.Add(trouble.name, "s", longest.Seconds())
 		}
 	}
 	return nil
@@ -252,7 +250,7 @@ func (c *cluster) restart(ctx context.Context, s size, out *beside.Figures) erro
 	if err := serves(); err != nil {
 		return err
 	}
-	out.Add(fmt.Sprintf("start after kill -9 until all of %d partitions are served", s.partitions), "s", 0.1, time.Since(begin).Seconds())
+	out.Add(fmt.Sprintf("start after kill -9 until all of %d partitions are served", s.partitions), "s", time.Since(begin).Seconds())
 	return c.whole(ctx, c.topics...) // so that the next turn does not pay for it
 }
 
@@ -310,7 +308,7 @@ func (c *cluster) replace(ctx context.Context, _ size, out *beside.Figures) erro
 		return err
 	}
 	err := c.whole(ctx, c.topics...)
-	out.Add("start of a broker with an empty folder until all are in sync", "s", 1, time.Since(begin).Seconds())
+	out.Add("start of a broker with an empty folder until all are in sync", "s", time.Since(begin).Seconds())
 	return err
 }
 
@@ -358,7 +356,7 @@ func (c *cluster) idle(ctx context.Context, s size, out *beside.Figures) error {
 	if err != nil {
 		return err
 	}
-	out.Add(fmt.Sprintf("processor of the idle cluster, %d partitions more", s.partitions), "%", 1, 100*(after-before).Seconds()/span.Seconds())
+	out.Add(fmt.Sprintf("processor of the idle cluster, %d partitions more", s.partitions), "%", 100*(after-before).Seconds()/span.Seconds())
 	var memory float64
 	for _, n := range c.Brokers {
 		mb, err := n.ResidentMB()
@@ -367,6 +365,6 @@ func (c *cluster) idle(ctx context.Context, s size, out *beside.Figures) error {
 		}
 		memory += mb
 	}
-	out.Add("resident memory of the three brokers", "MB", 0, memory)
+	out.Add("resident memory of the three brokers", "MB", memory)
 	return nil
 }

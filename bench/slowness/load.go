@@ -37,17 +37,17 @@ type load struct {
 func (l *load) report(s scenario, out *beside.Figures) {
 	name := fmt.Sprintf("%s, %d %s: ", s.name, l.producers, l.client)
 	if s.offeredFor == 0 {
-		out.Add(name+"rate", "% of the bottleneck", 0, 100*l.bytesPerSecond/float64(s.rate))
+		out.Add(name+"rate", "% of the bottleneck", 100*l.bytesPerSecond/float64(s.rate))
 	}
-	out.Add(name+"ISR shrinks", "", 0, float64(l.shrinks))
+	out.Add(name+"ISR shrinks", "", float64(l.shrinks))
 	if l.shrinks > 0 {
-		out.Add(name+"first shrink", "s", 0, l.firstShrink.Seconds())
+		out.Add(name+"first shrink", "s", l.firstShrink.Seconds())
 	}
-	out.Add(name+"acknowledged", "records", 0, float64(l.acknowledged))
-	out.Add(name+"duplicates", "records", 0, float64(l.duplicates))
-	out.Add(name+"out of order", "records", 0, float64(l.reordered))
-	out.Add(name+"failed", "records", 0, float64(l.failed))
-	out.Add(name+"missing", "records", 0, float64(max(l.acknowledged-l.stored, 0)))
+	out.Add(name+"acknowledged", "records", float64(l.acknowledged))
+	out.Add(name+"duplicates", "records", float64(l.duplicates))
+	out.Add(name+"out of order", "records", float64(l.reordered))
+	out.Add(name+"failed", "records", float64(l.failed))
+	out.Add(name+"missing", "records", float64(max(l.acknowledged-l.stored, 0)))
 }
 
 // start returns once the producers are ready.

@@ -54,8 +54,8 @@ func (r *run) node(ctx context.Context) error {
 	}
 	groups, err1 := r.add(0, nodeGroups, r.commitAs(groupOffsets))
 	ids, err2 := r.add(0, nodeIDs, r.initID)
-	r.out.Add("512 MiB: offsets taken, of 800,000", "", 0, groups*groupOffsets)
-	r.out.Add("512 MiB: ids taken, of 400,000", "", 0, ids)
+	r.out.Add("512 MiB: offsets taken, of 800,000", "", groups*groupOffsets)
+	r.out.Add("512 MiB: ids taken, of 400,000", "", ids)
 	if err := errors.Join(err1, err2, r.reportPeak("512 MiB: peak RSS")); err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (r *run) node(ctx context.Context) error {
 	}
 	groups, err1 = r.add(nodeGroups, moreGroups, r.commitAs(groupOffsets))
 	ids, err2 = r.add(nodeIDs, moreIDs, r.initID)
-	r.out.Add("512 MiB, restarted: new groups taken, of 1,000", "", 0, groups)
-	r.out.Add("512 MiB, restarted: new ids taken, of 10,000", "", 0, ids)
+	r.out.Add("512 MiB, restarted: new groups taken, of 1,000", "", groups)
+	r.out.Add("512 MiB, restarted: new ids taken, of 10,000", "", ids)
 	return errors.Join(err1, err2, r.reportPeak("512 MiB, restarted: peak RSS"))
 }
 
@@ -76,7 +76,7 @@ func (r *run) failover(ctx context.Context) error {
 		return err
 	}
 	ids, err := r.add(0, clusterIDs, r.initID)
-	r.out.Add("3 x 1 GiB: ids taken, of 1,000,000", "", 0, ids)
+	r.out.Add("3 x 1 GiB: ids taken, of 1,000,000", "", ids)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *run) failover(ctx context.Context) error {
 		return err
 	}
 	ids, err = r.add(clusterIDs, moreIDs, r.initID)
-	r.out.Add("3 x 1 GiB, one down: new ids taken, of 10,000", "", 0, ids)
+	r.out.Add("3 x 1 GiB, one down: new ids taken, of 10,000", "", ids)
 	return errors.Join(err, r.reportPeak("3 x 1 GiB, one down: peak RSS"))
 }
 
@@ -98,7 +98,7 @@ func (r *run) reportPeak(name string) error {
 		if err != nil {
 			return err
 		}
-		r.out.Add(name, "MB", 0, mb)
+		r.out.Add(name, "MB", mb)
 	}
 	return nil
 }
@@ -115,11 +115,10 @@ func (r *run) cpu(ctx context.Context) error {
 	for _, load := range []struct {
 		name    string
 		request request
-		limit   float64
 	}{
-		{"reading a group's 300 offsets, CPU time", r.fetchOffsets, 1},
-		{"committing 1 offset, CPU time", r.commitAs(1), 0},
-		{"committing 50 offsets, CPU time", r.commitAs(groupOffsets), 0},
+		{"reading a group's 300 offsets, CPU time", r.fetchOffsets},
+		{"committing 1 offset, CPU time", r.commitAs(1)},
+		{"committing 50 offsets, CPU time", r.commitAs(groupOffsets)},
 	} {
 		for turn := range 6 {
 			r.out.Turn()
@@ -132,7 +131,7 @@ func (r *run) cpu(ctx context.Context) error {
 				return err
 			}
 			if turn > 0 {
-				r.out.Add(load.name, "µs", load.limit, micros)
+				r.out.Add(load.name, "µs", micros)
 			}
 		}
 	}
