@@ -43,12 +43,7 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return fmt.Sprintf("%s is neither empty nor a Kafka log directory: choose another one with --override log.dirs=DIR",
 			strings.Join(cfg.LogDirs, ", "))
 	case errors.Is(err, format.ErrNotFormatted):
-		choice := ""
-		if cfg.HasRole(config.RoleController) && len(cfg.QuorumVoters) == 0 {
-			choice = " --standalone"
-		}
-		return fmt.Sprintf("Format %s first: %sottla storage format --config %s --cluster-id $(ottla storage random-uuid)%s",
-			strings.Join(cfg.LogDirs, ", "), asServiceUser(), settings.path, choice)
+		return formatAdvice(cfg, settings)
 	case errors.Is(err, format.ErrOtherCluster):
 		return "Remove the other cluster's directory from log.dirs"
 	case errors.Is(err, env.ErrLocked):
@@ -69,6 +64,29 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return fmt.Sprintf("Give user %d access to that path, or run the node as its owner", os.Getuid())
 	}
 	return ""
+}
+
+// formatAdvice offers a new cluster id only to a controller whose settings name no other. Any other
+// node may have lost its disk, and with a new id it would serve a separate, empty cluster.
+func formatAdvice(cfg *config.Node, settings settings) string {
+	dirs := strings.Join(cfg.LogDirs, ", ")
+	command := fmt.Sprintf("%sottla storage format --config %s --cluster-id", asServiceUser(), settings.path)
+	hostname, _ := os.Hostname() // without one, fewer addresses count as the node's own
+	if founder, err := selfFormatOptions(cfg, settings, "", hostname); err == nil {
+		command += " $(ottla storage random-uuid)"
+		if founder.Standalone {
+			command += " --standalone"
+		}
+		return fmt.Sprintf("Format %s first: %s", dirs, command)
+	}
+	command += " ID"
+	newCluster := "A new cluster needs one ID from ottla storage random-uuid on all nodes"
+	if cfg.HasRole(config.RoleController) && len(cfg.QuorumVoters) == 0 {
+		command += " --no-initial-controllers"
+		newCluster += ", and --initial-controllers in place of the last flag"
+	}
+	return fmt.Sprintf("If the node has run before, check that %s is mounted; if its data is lost, follow \"Replace a broker or a disk\" in "+
+		"docs/guide/operations.md. To join a cluster, format the node with that cluster's ID: %s. %s", dirs, command, newCluster)
 }
 
 // isFileError reports whether a file operation, and not a network call, failed with errno.
