@@ -20,7 +20,11 @@ func (n *Node) Start(onStarted func(error)) {
 	for _, l := range n.cfg.Listeners {
 		listeners = append(listeners, l.Name+"://"+n.Address(l.Name))
 	}
-	n.env.Logger().Info("Starting node", "node", n.cfg.NodeID, "roles", logattr.List(n.cfg.List("process.roles")),
+	logger := n.env.Logger()
+	if n.version != "" {
+		logger = logger.With("version", n.version)
+	}
+	logger.Info("Starting node", "node", n.cfg.NodeID, "roles", logattr.List(n.cfg.List("process.roles")),
 		"cluster", n.ensemble.ClusterID, "listeners", logattr.List(listeners))
 	n.reportStaticSettings()
 	n.loader.AddPublisher(n.settings)

@@ -48,6 +48,8 @@ import (
 type Options struct {
 	Env    env.Env
 	Config *config.Node
+	// Version, if set, names the build in the log line of the node's start.
+	Version string
 	// Hostname is advertised for listeners that have no host.
 	Hostname string
 	// Resources are the memory and file descriptors that the process may use.
@@ -71,6 +73,7 @@ type Options struct {
 type Node struct {
 	env      env.Env
 	cfg      *config.Node
+	version  string
 	hostname string
 	onFault  func(error)
 
@@ -136,7 +139,7 @@ type Node struct {
 // port is in use, or if a setting is unsupported. In those cases it has written only lock files.
 func Open(o Options) (*Node, error) {
 	n := &Node{
-		env: o.Env, cfg: o.Config, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
+		env: o.Env, cfg: o.Config, version: o.Version, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
 		sliceChanges: o.SliceChanges, isStrict: o.IsStrict, addresses: map[string]string{},
 	}
 	n.sleeper, _ = o.Env.(env.Sleeper)

@@ -91,5 +91,5 @@ func TestServiceStartsWithoutAQuorum(t *testing.T) {
 		t.Fatalf("the first notification is %q", got)
 	}
 	s.check(s.cmd.Process.Signal(syscall.SIGTERM))
-	s.exits(143, `<6>\[.*\] INFO Starting node`, `<4>\[.*\] WARN `)
+	s.exits(143, `<6>\[.*\] INFO Starting node .*version=v\d+\.\d+\.\d+`, `<4>\[.*\] WARN `)
 }

@@ -92,7 +92,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if err != nil {
 		c.add(block, "cannot read the cluster; check --bootstrap-server and --command-config: %s", withoutValue(err))
 	}
-	c.add(change, "JVM, log4j and JMX options do not apply; Ottla serves Prometheus metrics on ottla.http.listener")
+	c.add(change, "if this node runs Kafka now, its JVM, log4j and JMX options will not apply; Ottla serves Prometheus metrics on ottla.http.listener")
 	if blocked := c.print(s.Out); blocked {
 		return command.Exit(1)
 	}

@@ -145,12 +145,15 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 		boundGarbage(room)
 	}
 	faults := make(chan error, 1)
-	n, err := node.Open(node.Options{Env: e, Config: cfg, Hostname: canonicalHostname(), Resources: adoptResources(log), OnFault: func(err error) {
-		select {
-		case faults <- err:
-		default: // the first one is the cause
-		}
-	}})
+	n, err := node.Open(node.Options{
+		Env: e, Config: cfg, Version: command.OttlaVersion(), Hostname: canonicalHostname(), Resources: adoptResources(log),
+		OnFault: func(err error) {
+			select {
+			case faults <- err:
+			default: // the first one is the cause
+			}
+		},
+	})
 	if err != nil {
 		return advised(err, cfg, settings)
 	}
