@@ -13,7 +13,7 @@ const KeyMirror int16 = 20340
 
 var mirrorAPI = API{Key: KeyMirror, Name: "OttlaMirror", On: OnBroker | OnController}
 
-// MirrorOp selects what a MirrorRequest does. Package mirror/api has the bodies.
+// MirrorOp selects what a MirrorRequest does. Package mirrorapi has the bodies.
 type MirrorOp int8
 
 // The operations of the Mirror API.
