@@ -27,6 +27,15 @@ func toolOf(t *testing.T, c *ottlatest.Cluster) func(command, want string) {
 	}
 }
 
+// The first request for a coordinator creates its topic, and gets COORDINATOR_NOT_AVAILABLE.
+func TestToolsWaitForTheFirstCoordinator(t *testing.T) {
+	t.Parallel()
+	tool := toolOf(t, ottlatest.Start(t, ottlatest.Brokers(1)))
+	tool("topics $B --list", `^exit 0`)
+	tool("transactions $B describe --transactional-id x", `TRANSACTIONAL_ID_NOT_FOUND.* exit 1`)
+	tool("consumer-groups $B --delete --group a --group b", `'a' .*GroupIdNotFound.* 'b' .*GroupIdNotFound.* exit 0`)
+}
+
 func TestToolsFindAnOpenTransaction(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)

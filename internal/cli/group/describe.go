@@ -49,7 +49,7 @@ func (t *groupTool) described(ctx context.Context, ids []string) ([]groupView, e
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
 	for _, id := range ids {
 		var view groupView
-		err := patiently(ctx, func() (err error) { // the first question about groups makes their topic
+		err := admin.Patiently(ctx, func() (err error) { // the first question about groups makes their topic
 			view, err = t.view(ctx, id)
 			return err
 		})
@@ -257,7 +257,7 @@ func (t *groupTool) committed(ctx context.Context, id string) (map[storage.Topic
 		return t.shareStarts(ctx, id)
 	}
 	var fetched kadm.OffsetResponses
-	err := patiently(ctx, func() (err error) {
+	err := admin.Patiently(ctx, func() (err error) {
 		fetched, err = t.adm.FetchOffsets(ctx, id)
 		return err
 	})

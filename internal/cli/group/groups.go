@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -118,21 +118,6 @@ func consumerGroups(ctx context.Context, s *command.Streams, cmd *cobra.Command)
 	groupError(s, "Executing consumer group command failed due to "+admin.WithClass(asKafkaError(err)))
 	fmt.Fprintln(s.Err, groupErrorText(err))
 	return nil
-}
-
-// patiently asks again while the answer is an error that passes, such as that of a coordinator that is about to be there.
-func patiently(ctx context.Context, ask func() error) error {
-	for {
-		err := ask()
-		if !kerr.IsRetriable(err) {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }
 
 // asKafkaError is an error of the client as one that came from a broker, if it did.
@@ -265,7 +250,16 @@ func deleteGroups(ctx context.Context, t *groupTool) error {
 	if err != nil {
 		return err
 	}
-	answers, err := t.adm.DeleteGroups(ctx, names...)
+	answers := kadm.DeleteGroupResponses{}
+	err = admin.Patiently(ctx, func() error {
+		some, err := t.adm.DeleteGroups(ctx, names...)
+		maps.Copy(answers, some)
+		names = slices.DeleteFunc(names, func(name string) bool {
+			_, isAnswered := some[name]
+			return isAnswered
+		})
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -147,7 +147,7 @@ func (t *groupTool) executeReset(ctx context.Context, v groupView, offsets kadm.
 	}
 	topics, err := t.chosenInternalTopics(v)
 	if err == nil {
-		err = patiently(ctx, func() error { return t.adm.CommitAllOffsets(ctx, v.id, offsets) })
+		err = admin.Patiently(ctx, func() error { return t.adm.CommitAllOffsets(ctx, v.id, offsets) })
 	}
 	if err != nil {
 		return err

@@ -103,7 +103,7 @@ func (t *groupTool) checkTypedFlags(action string) error {
 
 // askCoordinator sends a request to a group's coordinator until check finds no retriable error in the response.
 func askCoordinator[R kmsg.Response](ctx context.Context, t *groupTool, id string, req kmsg.Request, check func(R) error) (node kadm.BrokerDetail, err error) {
-	err = patiently(ctx, func() error {
+	err = admin.Patiently(ctx, func() error {
 		found := t.adm.FindGroupCoordinators(ctx, id)[id]
 		if node = (kadm.BrokerDetail{NodeID: found.NodeID, Host: found.Host, Port: found.Port}); found.Err != nil {
 			return found.Err

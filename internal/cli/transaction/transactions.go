@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -137,9 +138,13 @@ func (t *tool) list(ctx context.Context) error {
 }
 
 func (t *tool) describe(ctx context.Context) error {
-	all, err := t.Kadm().DescribeTransactions(ctx, t.id)
-	d := all[t.id]
-	if err := cmp.Or(err, d.Err); err != nil {
+	var d kadm.DescribedTransaction
+	err := admin.Patiently(ctx, func() error {
+		all, err := t.Kadm().DescribeTransactions(ctx, t.id)
+		d = all[t.id]
+		return cmp.Or(err, d.Err)
+	})
+	if err != nil {
 		return fmt.Errorf("describe transactional id %q: %w", t.id, err)
 	}
 	duration := "None"
