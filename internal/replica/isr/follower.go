@@ -21,7 +21,7 @@ type Follower struct {
 	holds      holds
 }
 
-// catchUp is the lag, in records, that a follower outside the ISR had at an earlier fetch.
+// catchUp is the lag, in records, that a follower had at an earlier fetch. In the ISR, only an outrun one keeps it.
 type catchUp struct {
 	lag       int64
 	at        time.Duration
@@ -97,8 +97,10 @@ func (f *Follower) reachesJoiningTarget(fetch Fetch, in Input) bool {
 func (t *Tracker) nextCatchUp(f *Follower, fetch Fetch, in Input) catchUp {
 	anew := catchUp{lag: fetch.LeaderEnd - fetch.Offset, at: in.Now, lastFetch: in.Now}
 	c := f.catchUp
+	// An outrun follower soon leaves the ISR again. A new period would then make consumers wait once more.
+	isStillOutrun := c.isOutrun && !f.isLevel && !f.IsCaughtUp(fetch.LeaderEnd, in.Now, in.LagMax)
 	switch {
-	case t.InISR(f.ID):
+	case t.InISR(f.ID) && !isStillOutrun:
 		return catchUp{}
 	case c.lastFetch == 0 || in.Now-c.lastFetch > in.LagMax || fetch.BrokerEpoch != f.BrokerEpoch:
 		return anew

@@ -57,3 +57,43 @@ func TestBelowMinISRAFollowerJoinsOnceLevelOrOutrun(t *testing.T) {
 		}
 	}
 }
+
+// An outrun follower leaves the ISR at the next check of its lag. Consumers must not wait for the lag time again.
+func TestAnOutrunFollowerRejoinsAtOnce(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		seconds int   // in the ISR
+		copied  int64 // in each of them
+		rejoins bool
+	}{
+		{name: "still outrun", seconds: 10, copied: 10, rejoins: true},
+		{name: "outrun for another lag time", seconds: 40, copied: 10, rejoins: true},
+		{name: "gaining for a lag time", seconds: 40, copied: 12},
+		{name: "caught up in between", seconds: 10, copied: 500},
+	} {
+		in := Input{MinISR: 2, LagMax: 30 * time.Second, Brokers: registrations{}}
+		var tracker Tracker
+		tracker.Apply(State{Replicas: []int32{1, 2}, ISR: []int32{1}, Leader: 1}, in)
+		in.LogEnd = 1000
+		var offset int64
+		fetchFor := func(seconds int, copied int64) {
+			for range seconds {
+				in.Now += time.Second
+				offset = min(offset+copied, in.LogEnd)
+				in.LogEnd += 11
+				tracker.OnFetch(Fetch{Follower: 2, BrokerEpoch: in.Brokers.Epoch(2), Offset: offset, SentTo: offset, LeaderEnd: in.LogEnd}, in)
+			}
+		}
+		accept := func(change *Change) {
+			tracker.OnResponse(change, Result{PartitionEpoch: change.PartitionEpoch + 1, ISR: change.ISR}, nil, in.Now)
+		}
+		fetchFor(31, 10)
+		accept(tracker.Expand(2))
+		fetchFor(c.seconds, c.copied)
+		accept(tracker.Shrink(2))
+		fetchFor(1, 1)
+		if got := tracker.MayJoin(2, in); got != c.rejoins {
+			t.Errorf("%s: may join is %t", c.name, got)
+		}
+	}
+}
