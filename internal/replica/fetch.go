@@ -56,6 +56,8 @@ type Fetch struct {
 	// reads a partition for which it has queued. See busy_disk.go.
 	deferred map[*Partition]bool
 	isQueued bool
+	// sentBack has the partitions for which this follower names the leader when the wait ends.
+	sentBack map[*Partition]bool
 }
 
 // FetchPart is one partition of a fetch.
@@ -143,6 +145,7 @@ func (f *Fetch) Release() {
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
 	f.deferred = nil
+	f.sentBack = nil
 	kind, stream := f.kind, f.stream
 	f.m, f.sessionUse, f.done, f.Check, f.idleParts, f.kind, f.stream = nil, sessionUse{}, nil, nil, 0, wholeFetch, nil
 	if cap(f.Parts) <= MaxPooledPartitions {
@@ -285,7 +288,8 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 		}
 		remainingBytes = max(remainingBytes-r.Records.Len, 0)
 		bytes += r.Records.Len
-		if r.Err != 0 || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 || f.needsHighWatermark(part, r.HighWatermark) {
+		redirectsNow := r.PreferredReplica >= 0 && !f.sentBack[part.partition]
+		if r.Err != 0 || r.DivergingEpoch >= 0 || redirectsNow || f.needsHighWatermark(part, r.HighWatermark) {
 			respondNow = true
 		}
 	}

@@ -72,13 +72,13 @@ func (p *Partition) serveFollower(log Log, f *Fetch, part *FetchPart, maxBytes i
 // serveConsumer returns committed records, or names a follower that is closer to the consumer. The caller
 // holds mu for reading.
 func (p *Partition) serveConsumer(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
+	if !p.isLeader() {
+		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
+	}
 	r.PreferredReplica = p.preferredReadReplica(log, f, part)
 	if r.PreferredReplica != NoLeader {
 		r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), log.StartOffset(), log.LastStableOffset()
 		return nil
-	}
-	if !p.isLeader() {
-		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
 	}
 	if f.ReplicaID == AnyReplicaReader {
 		return p.serveRepair(f, part, maxBytes, minOne, r)

@@ -57,12 +57,18 @@ func (p *Partition) preferredReadReplica(log Log, f *Fetch, part *FetchPart) int
 // more records. An error would not do: franz-go and older librdkafka then ask the same follower again.
 //
 // The follower first serves what it has. It may have rejoined without knowing it, and the leader then sends the
-// consumer back here. The caller holds mu for reading.
+// consumer back here. For that reason the fetch also waits as usual, or the consumer would spin between the two.
+// Records that end the wait do not keep the consumer, or it would never leave a slow follower. The caller holds mu
+// for reading.
 func (p *Partition) leaderIfOutOfSync(log Log, f *Fetch, part *FetchPart) int32 {
 	hasRecords := log.StartOffset() <= part.Offset && part.Offset < f.readLimit(log)
-	if hasRecords || f.ReplicaID == AnyReplicaReader || slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
+	if hasRecords && !f.sentBack[p] || f.ReplicaID == AnyReplicaReader || slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return NoLeader
 	}
+	if f.sentBack == nil {
+		f.sentBack = map[*Partition]bool{}
+	}
+	f.sentBack[p] = true
 	return p.state.Leader
 }
 

@@ -82,3 +82,30 @@ func TestConsumersReadFromAFollower(t *testing.T) {
 		t.Error("it asks for high watermarks when the readers are gone")
 	}
 }
+
+// While their metadata differs, a leader and a follower send a consumer to each other. The wait keeps that from spinning.
+func TestAFollowerSendsAConsumerBackAfterTheWait(t *testing.T) {
+	w, p := following(t)
+	w.replay(change(1, -2, 2))
+	expectSentBack := func(what string, out *fetched) {
+		t.Helper()
+		if out.times != 1 || out.results[0].PreferredReplica != 2 {
+			t.Fatalf("%s: %+v", what, out)
+		}
+	}
+	idle := w.consumeIn("b", 17, 0)
+	if idle.times != 0 {
+		t.Fatal("the fetch has not waited")
+	}
+	if p.KnownHighWatermark(w.sim.Now()) != 0 {
+		t.Error("the follower asks for no high watermarks while a consumer waits")
+	}
+	w.sim.RunFor(2 * time.Second)
+	expectSentBack("after the wait", idle)
+	expectSentBack("beyond the log", w.consumeIn("b", 17, 5))
+
+	woken := w.consumeIn("b", 17, 0)
+	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, leaderBatch(0, 0, 2))))
+	expectSentBack("records that trickle in keep no consumer", woken)
+	w.consumeIn("b", 17, 0).check(t, 0, nil, 2, len(leaderBatch(0, 0, 2)))
+}
