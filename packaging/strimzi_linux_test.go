@@ -207,7 +207,7 @@ func refuseBadPods(t *testing.T, c container) (log string) {
 		{"shop-pool-0.key", "other.key", "no key other.key", "add the key"},
 		{"min.insync.replicas=2", "metric.reporters=com.linkedin.CruiseControlMetricsReporter", "com.linkedin", "spec.cruiseControl"},
 		{"min.insync.replicas=2", "authorizer.class.name=com.example.Authorizer", "com.example.Authorizer", "StandardAuthorizer"},
-		{"/var/lib/kafka/data", "/opt/kafka", "/opt/kafka/kafka-log0", "fsGroup"},
+		{"/var/lib/kafka/data", "/opt", "/opt/kafka-log0", "fsGroup"},
 	} {
 		c.write(serverConfig, strings.ReplaceAll(valid, bad.old, bad.replacement))
 		line := c.refuses(strimziRun)
