@@ -69,7 +69,8 @@ func (c *cluster) calls(ctx context.Context, s size, out *beside.Figures) error 
 		if err := errors.Join(beforeErr, err, afterErr); err != nil {
 			return err
 		}
-		if out.Add(name+"system calls per record", "", float64(calls)/records); after > 0 {
+		out.Add(name+"system calls per record", "", float64(calls)/records)
+		if after > 0 {
 			out.Add(name+"allocations per record", "", float64(after-before)/records)
 		}
 		if c.Kind.Name != "Ottla" {
