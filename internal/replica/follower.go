@@ -66,6 +66,7 @@ func (p *Partition) startFollowing(log Log) error {
 
 // ApplyFetched takes the leader's response to a fetch at offset, unless that is an error. A response with a diverging
 // epoch only truncates: its high watermark and log start offset are about records that this log does not have.
+// The caller must drop the response to a request that it has given up, which could truncate newer records.
 func (p *Partition) ApplyFetched(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
 	if d.DivergingEpoch.EndOffset >= 0 {
 		return p.TruncateDiverged(leaderEpoch, d.DivergingEpoch.Epoch, d.DivergingEpoch.EndOffset)

@@ -69,7 +69,8 @@ type traceCluster struct {
 type traceBroker struct {
 	*world
 	epoch   int64
-	applied int // metadata records
+	applied int           // metadata records
+	fetches map[int32]int // how many it has sent, by leader epoch
 }
 
 func newTraceCluster(t *testing.T) *traceCluster {
@@ -174,7 +175,7 @@ func (c *traceCluster) run(verb string, args []string) {
 
 // start starts a broker on an empty disk.
 func (c *traceCluster) start(id int32) {
-	b := &traceBroker{epoch: c.controller.Broker(id).Epoch}
+	b := &traceBroker{epoch: c.controller.Broker(id).Epoch, fetches: map[int32]int{}}
 	b.world = &world{sim: c.sim, node: c.sim.NewNode(fmt.Sprintf("broker-%d-%d", id, b.epoch))}
 	b.testManager = newTestManagerOf(c.t, id, b.node, "/logs", func(done func() bool) { c.sim.RunUntil(time.Second, done) })
 	b.Join(Peers{
@@ -271,6 +272,8 @@ func (c *traceCluster) fetch(id int32) (respond func()) {
 	position, err := p.FetchPosition(epoch)
 	must(c.t, err)
 	c.printf("%d -> %d Fetch(epoch=%d offset=%d lastEpoch=%d)", id, leader, epoch, position.Offset, position.Epoch)
+	c.brokers[id].fetches[epoch]++
+	number := c.brokers[id].fetches[epoch]
 	wanted := part(onepartition.Topic, position.Offset)
 	wanted.CurrentLeaderEpoch = epoch
 	wanted.LastFetchedEpoch = position.Epoch
@@ -304,6 +307,11 @@ func (c *traceCluster) fetch(id int32) (respond func()) {
 		}
 		if d := data.DivergingEpoch; d.Epoch >= 0 {
 			c.printf("%d -> %d diverging: epoch %d ends at %d", leader, id, d.Epoch, d.EndOffset)
+			// A fetcher gives a request up before it sends the next. Only a truncation relies on that.
+			if number != c.brokers[id].fetches[epoch] {
+				c.printf("%d has given that request up", id)
+				return
+			}
 		}
 		if err := p.ApplyFetched(epoch, position.Offset, &data); err != nil {
 			c.printf("%d drops the response: %v", id, err)

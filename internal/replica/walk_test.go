@@ -75,18 +75,28 @@ var (
 // TestWalks plays random traces. A failure prints its lines, which a file in testdata can replay.
 func TestWalks(t *testing.T) {
 	for seed := *firstWalk; seed < *firstWalk+*walks; seed++ {
-		c := newTraceCluster(t)
-		r := rand.New(rand.NewPCG(seed, 0))
-		replicas := []string{"1,2", "1,2,3"}[r.IntN(2)]
-		lines := []string{fmt.Sprintf("cluster replicas=%s isr=%[1]s min=%d", replicas, 1+r.IntN(2))}
-		for range 300 {
-			if harm := c.play(lines[len(lines)-1]); harm != "" {
-				t.Fatalf("seed %d: %s, after:\n%s", seed, harm, strings.Join(lines, "\n"))
-			}
-			c.out.Reset()
-			choices := c.choices(r)
-			lines = append(lines, choices[r.IntN(len(choices))])
+		playWalk(t, seed)
+	}
+}
+
+// In these walks, a diverging epoch arrives after the follower has fetched again.
+func TestAbandonedResponseInAWalk(t *testing.T) {
+	playWalk(t, 961658720)
+	playWalk(t, 961658953)
+}
+
+func playWalk(t *testing.T, seed uint64) {
+	c := newTraceCluster(t)
+	r := rand.New(rand.NewPCG(seed, 0))
+	replicas := []string{"1,2", "1,2,3"}[r.IntN(2)]
+	lines := []string{fmt.Sprintf("cluster replicas=%s isr=%[1]s min=%d", replicas, 1+r.IntN(2))}
+	for range 300 {
+		if harm := c.play(lines[len(lines)-1]); harm != "" {
+			t.Fatalf("seed %d: %s, after:\n%s", seed, harm, strings.Join(lines, "\n"))
 		}
+		c.out.Reset()
+		choices := c.choices(r)
+		lines = append(lines, choices[r.IntN(len(choices))])
 	}
 }
 
