@@ -7,6 +7,7 @@ import (
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -140,11 +141,28 @@ func (c *invariantChecker) checkFollower(m *Member, p *replica.Partition) error 
 	if last < max(p.Log().StartOffset(), leaderReplica.Log().StartOffset()) {
 		return nil
 	}
-	if followerEpoch, leaderEpoch := p.Log().EpochAt(last), leaderReplica.Log().EpochAt(last); followerEpoch != leaderEpoch {
+	followerEpoch, leaderEpoch := p.Log().EpochAt(last), leaderReplica.Log().EpochAt(last)
+	if followerEpoch != leaderEpoch && (!isInGap(p.Log(), last) || !isInGap(leaderReplica.Log(), last)) {
 		return fmt.Errorf("invariant 10: %s has a committed record of epoch %d at offset %d of %s, but its leader %s has epoch %d",
 			m.name, followerEpoch, last, p.Name(), l.name, leaderEpoch)
 	}
 	return nil
+}
+
+// isInGap reports whether compaction has removed the batch at an offset. A replica that has copied
+// the log afterwards cannot know where in that gap a leader epoch began.
+func isInGap(log replica.Log, offset int64) bool {
+	region, err := log.Read(offset, 1, true, log.EndOffset())
+	if err != nil {
+		return false
+	}
+	defer region.Release()
+	b, err := region.Bytes()
+	if err != nil {
+		return false
+	}
+	batch, _, err := record.Next(b)
+	return err == nil && batch.BaseOffset() > offset
 }
 
 // checkImage checks the partitions in an image that is newer than any checked before.
