@@ -100,12 +100,13 @@ func (p *Partition) isUnverified(log Log, f *Fetch, part *FetchPart) bool {
 	return p.leader.MayDiscard(f.ReplicaID, part.Offset)
 }
 
-// verifiedEnd is divergence.VerifiedEnd. It reads only the headers of batches.
+// verifiedEnd is divergence.VerifiedEnd. It reads only the headers of batches. What it cannot read is no gap: the
+// follower may have the last good copy. Nor does the fetch fail, or one bad sector would stop the follower for good.
 func verifiedEnd(log Log, offset int64) int64 {
 	return divergence.VerifiedEnd(log, offset, func(from int64) bool {
 		region, err := log.Read(from, 1, true, offset)
 		defer region.Release()
-		return err == nil && region.Len > 0
+		return err != nil || region.Len > 0
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
@@ -55,6 +56,19 @@ func TestUncommittedRecordInAGapOfTheLeader(t *testing.T) {
 // A follower returns without its high watermark, and gets no records. If the leader's disk died now, it would have
 // the only copy of each value.
 func TestUnverifiedFollowerKeepsWhatTheLeaderHas(t *testing.T) {
+	if end := endAfterReturn(t, envsim.DiskFaults{}); end != 3 {
+		t.Errorf("the follower's log ends at %d, want 3: only its last record is in a gap of the leader", end)
+	}
+}
+
+func TestUnverifiedFollowerKeepsWhatTheLeaderCannotRead(t *testing.T) {
+	if end := endAfterReturn(t, envsim.DiskFaults{ReadError: 1}); end != 4 {
+		t.Errorf("the follower's log ends at %d, want 4: it has the only readable copy", end)
+	}
+}
+
+// endAfterReturn returns how many of its four records such a follower keeps.
+func endAfterReturn(t *testing.T, leaderFaults envsim.DiskFaults) int64 {
 	configs := append([]string{"leader.replication.throttled.replicas=*"}, eagerCompaction...)
 	r := newTableRun(t, 1, configs, "ottla.replica.streaming.enable=false")
 	first, second, away := r.roles()
@@ -72,11 +86,10 @@ func TestUnverifiedFollowerKeepsWhatTheLeaderHas(t *testing.T) {
 		r.traffic(5 * time.Second)
 		r.throttleLeader(second, "0")
 		r.must(r.Shutdown(first))
+		second.machine.Disk().SetFaults(leaderFaults)
 	})
 	r.RunFor(10 * time.Second)
-	if end := r.logOf(away).EndOffset(); end != 3 {
-		t.Errorf("the follower's log ends at %d, want 3: only its last record is in a gap of the leader", end)
-	}
+	return r.logOf(away).EndOffset()
 }
 
 // appendUncommitted gives a record to a leader that is cut off from a follower in its ISR.

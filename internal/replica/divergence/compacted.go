@@ -14,7 +14,7 @@ func IsUnverified(offset int64, lastEpoch int32, gapsTo int64) bool {
 
 // VerifiedEnd returns how far a log that ends at offset, and has passed Check, agrees with the leader's. That is up
 // to the leader's last batch before offset, whose epoch is certain. hasBatch reports whether the leader has a batch
-// between from and offset. It may say false in doubt.
+// between from and offset. In doubt it says true, which leaves Check's verdict as it is.
 func VerifiedEnd(leader Log, offset int64, hasBatch func(from int64) bool) int64 {
 	start := leader.StartOffset()
 	if offset <= start || hasBatch(offset-1) {
