@@ -54,7 +54,7 @@ func TestCommandReference(t *testing.T) {
 // commonFlag matches the help of a flag that the page's introduction explains, with its continuation lines.
 var commonFlag = regexp.MustCompile(`(?m)^ +((?:-\w, )?--(?:bootstrap-server|bootstrap-controller|command-config|help|version))` +
 	`(?: file| host:port\S*)?\s+(?:a broker of the cluster,|(?:brokers|controllers) to (?:ask|contact)|` +
-	`a properties file \w+ client settings$|help for|print the Kafka version).*\n(?: {10,}.*\n)*`)
+	`a properties file \w+ client settings(?:$| \(default)|help for|print the Kafka version).*\n(?: {10,}.*\n)*`)
 
 // foldCommonFlags replaces the help of the common flags by a list of their names.
 func foldCommonFlags(help string) string {
