@@ -25,7 +25,8 @@ func New(s *command.Streams) *cobra.Command {
 		Long: `Check the way from this machine to each broker, then the quorum, the brokers, the partitions and the nodes' conditions.
 Each cause is printed once, worst first, with its symptoms, its remedy and the next command. Nothing is changed.
 
-The exit code is 0 for healthy, 1 for unhealthy, and 2 if the command cannot tell. A risk alone is no failure.`,
+The exit code is 0 for healthy, 1 for unhealthy, and 2 if the command cannot tell. A risk alone is no failure.
+A standby controller counts as down 2 s after its last fetch.`,
 		Example: `  ottla health
   ottla health --wait 2m --json
   ottla health --bootstrap-controller kafka-1:9093`,

@@ -137,6 +137,13 @@ func (f *Finding) absorb(symptom Finding) {
 		line += ": " + symptom.Affected.Summary()
 	}
 	f.Evidence = append(f.Evidence, line)
+	if symptom.Kind == brokerDown {
+		f.Affected = symptom.Affected
+		f.Next = symptom.Next
+	}
+	if symptom.Kind == brokerDown && symptom.Affected.Offline > 0 {
+		f.Evidence = append(f.Evidence, "this broker's own volume may have the only copy of the offline partitions")
+	}
 	if symptom.Kind == noController || symptom.Kind == voterBehind {
 		f.Evidence = append(f.Evidence, symptom.Evidence...)
 	}
