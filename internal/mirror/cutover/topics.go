@@ -301,7 +301,7 @@ func Expiring(partitions []mirrorapi.Partition) string {
 		sum.Offsets, sum.Bytes = sum.Offsets+p.Expiry.Offsets, sum.Bytes+p.Expiry.Bytes
 	}
 	if sum.Offsets > 0 {
-		parts = append(parts, fmt.Sprintf("up to %d expired offsets", sum.Offsets))
+		parts = append(parts, "up to "+plural.Count(sum.Offsets, "expired offset"))
 	}
 	if sum.Bytes > 0 {
 		parts = append(parts, fmt.Sprintf("up to %d bytes of the oldest records", sum.Bytes))
