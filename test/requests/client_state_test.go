@@ -1,7 +1,6 @@
 package requests
 
 import (
-	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,13 +13,11 @@ import (
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
-var fullSize = flag.Bool("full-size", false, "overload the default limits on client state, instead of small ones")
-
-// startBounded starts a capped node. Without -full-size it sets a limit, and returns the smaller count.
+// startBounded starts a capped node. Without the tag thorough it sets a limit, and returns the smaller count.
 func startBounded(t *testing.T, setting string, small, full int) (n cappedNode, count int) {
 	t.Parallel()
 	settings := []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
-	if *fullSize {
+	if thorough.IsOn {
 		return startCapped(t, settings...), full
 	}
 	return startCapped(t, append(settings, setting+"=1000000")...), small

@@ -4,7 +4,6 @@ package tools
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -110,16 +109,9 @@ func TestJavaTools(t *testing.T) {
 	})
 }
 
-// performance is an idempotent producer, as ProducerPerformance is by default; nothing of what it sent may be missing. OTTLA_PERF_RECORDS
-// is how many records it sends.
+// performance is an idempotent producer, as ProducerPerformance is by default; nothing of what it sent may be missing.
 func performance(t *testing.T, c *servertest.Cluster, kafka func(*testing.T, string, ...string) string) {
-	n := 500_000
-	if s := os.Getenv("OTTLA_PERF_RECORDS"); s != "" {
-		var err error
-		if n, err = strconv.Atoi(s); err != nil {
-			t.Fatal(err)
-		}
-	}
+	const n = 500_000
 	kafka(t, topicCommand, "--create", "--topic", "perf", "--partitions", "3")
 	out := kafka(t, "org.apache.kafka.tools.ProducerPerformance", "--topic", "perf", "--num-records", strconv.Itoa(n), "--record-size", "100", "--throughput", "-1")
 	wants(t, out, fmt.Sprintf(`(?m)^%d records sent`, n))
