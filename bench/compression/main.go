@@ -32,7 +32,7 @@ const (
 var (
 	megabytes = flag.Int("mb", 200, "uncompressed MB of each measurement")
 	rounds    = flag.Int("rounds", 3, "measurements of each case")
-	warmUps   = flag.Int("warm-up", 2, "rounds before those, which do not count")
+	warmUps   = flag.Int("warm-up", 10, "rounds before those, which do not count")
 	roundTrip = flag.Duration("rtt", 0, "the round trip between the producer and the broker; needs root")
 	profiles  = flag.String("profiles", "", "write a CPU profile of Ottla for each case to this `directory`")
 )
