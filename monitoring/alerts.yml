@@ -104,7 +104,7 @@ groups:
       - alert: OttlaRequestErrors
         expr: >-
           sum by (job, request, error) (rate(kafka_network_requestmetrics_errors_total{request=~"Produce|Fetch|OffsetCommit",error!="NONE"}[5m]))
-          / ignoring (error) group_left (
+          / ignoring (error) group_left () (
           sum by (job, request) (rate(kafka_network_requestmetrics_requests_total[5m]))
           > sum by (job, request) (rate(kafka_network_requestmetrics_errors_total[5m]))
           or sum by (job, request) (rate(kafka_network_requestmetrics_errors_total[5m]))
