@@ -184,7 +184,10 @@ func moveOne(ctx context.Context, n admin.Node, r replicaOf, dir string) error {
 	if errors.Is(err, kerr.ReplicaNotAvailable) {
 		return errNoReplicaYet
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("its broker refuses the directory %q:\n%w", dir, err) // Kafka's tool has the cause on its own line
+	}
+	return nil
 }
 
 // The settings that limit reassignments: of brokers, in bytes a second, and of topics, the replicas that count.
