@@ -48,6 +48,7 @@ func TestHeapIsSteadyUnderChurn(t *testing.T) {
 		"producer.id.expiration.ms=10000", "producer.id.expiration.check.interval.ms=10000", "transactional.id.expiration.ms=10000",
 		"transaction.remove.expired.transaction.cleanup.interval.ms=10000", "transaction.state.log.num.partitions=2",
 		"offsets.retention.minutes=1", "offsets.retention.check.interval.ms=10000",
+		"connections.max.idle.ms=300000", // the simulator's idle timer keeps a closed connection until it fires
 	}})
 	if err == nil {
 		err = c.StartAll()

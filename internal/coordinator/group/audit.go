@@ -26,11 +26,16 @@ type committers struct {
 
 type committer struct{ connection, groupHash uint64 }
 
+// hashOfName stands for a name in these tables, which outlive the groups. A group id can have 32 KiB.
+func hashOfName(name string) uint64 {
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(name)) // it never fails
+	return hash.Sum64()
+}
+
 // isFirst reports whether a connection commits for a group for the first time.
 func (c *committers) isFirst(connection uint64, group string) bool {
-	hash := fnv.New64a()
-	_, _ = hash.Write([]byte(group)) // it never fails
-	key := committer{connection, hash.Sum64()}
+	key := committer{connection, hashOfName(group)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, seen := c.seen[key]; seen {
@@ -51,7 +56,7 @@ type commitLines struct {
 	mu      sync.Mutex
 	since   time.Duration
 	total   int
-	byGroup map[[2]string]int
+	byGroup map[uint64]int
 }
 
 // take reports whether a line may be logged, and whether it reaches a bound.
@@ -61,9 +66,9 @@ func (c *commitLines) take(now time.Duration, group, principal string) (ok, isLa
 	if c.byGroup == nil || now-c.since >= time.Hour {
 		c.since = now
 		c.total = 0
-		c.byGroup = map[[2]string]int{}
+		c.byGroup = map[uint64]int{}
 	}
-	key := [2]string{group, principal}
+	key := hashOfName(group + "\x00" + principal)
 	if c.total == maxCommitLines || c.byGroup[key] == maxCommitLinesPerGroup {
 		return false, false
 	}

@@ -1,9 +1,13 @@
 package group
 
 import (
+	"runtime"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
+	"unsafe"
+	"weak"
 )
 
 func TestLinesAboutCommitsAreBounded(t *testing.T) {
@@ -24,4 +28,16 @@ func TestLinesAboutCommitsAreBounded(t *testing.T) {
 			t.Errorf("%+v: %d lines", c, logged)
 		}
 	}
+}
+
+func TestLinesAboutCommitsKeepNoGroupID(t *testing.T) {
+	var lines commitLines
+	id := strings.Repeat("g", 32_000)
+	kept := weak.Make(unsafe.StringData(id))
+	lines.take(0, id, "User:a")
+	runtime.GC()
+	if kept.Value() != nil {
+		t.Error("the id is still in memory, and no limit counts it")
+	}
+	runtime.KeepAlive(&lines)
 }
