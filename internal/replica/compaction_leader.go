@@ -103,11 +103,25 @@ func (p *Partition) isUnverified(log Log, f *Fetch, part *FetchPart) bool {
 // verifiedEnd is divergence.VerifiedEnd. It reads only the headers of batches. What it cannot read is no gap: the
 // follower may have the last good copy. Nor does the fetch fail, or one bad sector would stop the follower for good.
 func verifiedEnd(log Log, offset int64) int64 {
-	return divergence.VerifiedEnd(log, offset, func(from int64) bool {
+	end := divergence.VerifiedEnd(log, offset, func(from int64) bool {
 		region, err := log.Read(from, 1, true, offset)
 		defer region.Release()
 		return err != nil || region.Len > 0
 	})
+	if end < offset && hasKnownDamage(log) { // after the reads, which may have found it
+		return offset
+	}
+	return end
+}
+
+// hasKnownDamage includes the lost end of a segment, which a read skips without an error.
+func hasKnownDamage(log Log) bool {
+	for _, s := range log.Segments() {
+		if s.DamageLogged.Load() {
+			return true
+		}
+	}
+	return log.IsDamaged()
 }
 
 // noteFetchOfCompactedRange tells the log's tracker of a fetch for which needsCompactionNotice is true.

@@ -56,21 +56,30 @@ func TestUncommittedRecordInAGapOfTheLeader(t *testing.T) {
 // A follower returns without its high watermark, and gets no records. If the leader's disk died now, it would have
 // the only copy of each value.
 func TestUnverifiedFollowerKeepsWhatTheLeaderHas(t *testing.T) {
-	if end := endAfterReturn(t, envsim.DiskFaults{}); end != 3 {
+	if end := endAfterReturn(t, func(*tableRun, *Member) {}); end != 3 {
 		t.Errorf("the follower's log ends at %d, want 3: only its last record is in a gap of the leader", end)
 	}
 }
 
 func TestUnverifiedFollowerKeepsWhatTheLeaderCannotRead(t *testing.T) {
-	if end := endAfterReturn(t, envsim.DiskFaults{ReadError: 1}); end != 4 {
-		t.Errorf("the follower's log ends at %d, want 4: it has the only readable copy", end)
+	for name, damage := range map[string]func(*tableRun, *Member){
+		"I/O errors": func(_ *tableRun, m *Member) { m.machine.Disk().SetFaults(envsim.DiskFaults{ReadError: 1}) },
+		"a batch that ends beyond its file": func(r *tableRun, m *Member) {
+			r.editFile(m, r.segmentFile(m, 0)+".log", flipBit(0, 9, 1))
+		},
+	} {
+		for _, repair := range []string{"true", "false"} {
+			if end := endAfterReturn(t, damage, "ottla.log.repair.enable="+repair); end != 4 {
+				t.Errorf("%s, repair=%s: the follower's log ends at %d, want 4: it has the only readable copy", name, repair, end)
+			}
+		}
 	}
 }
 
 // endAfterReturn returns how many of its four records such a follower keeps.
-func endAfterReturn(t *testing.T, leaderFaults envsim.DiskFaults) int64 {
+func endAfterReturn(t *testing.T, damageLeader func(*tableRun, *Member), settings ...string) int64 {
 	configs := append([]string{"leader.replication.throttled.replicas=*"}, eagerCompaction...)
-	r := newTableRun(t, 1, configs, "ottla.replica.streaming.enable=false")
+	r := newTableRun(t, 1, configs, append(settings, "ottla.replica.streaming.enable=false")...)
 	first, second, away := r.roles()
 	r.whileDown(away, func() { r.must(r.configure(away, "log.cleaner.backoff.ms=999999")) })
 	r.RunFor(5 * time.Second)
@@ -86,7 +95,7 @@ func endAfterReturn(t *testing.T, leaderFaults envsim.DiskFaults) int64 {
 		r.traffic(5 * time.Second)
 		r.throttleLeader(second, "0")
 		r.must(r.Shutdown(first))
-		second.machine.Disk().SetFaults(leaderFaults)
+		damageLeader(r, second)
 	})
 	r.RunFor(10 * time.Second)
 	return r.logOf(away).EndOffset()
