@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
+	"github.com/ottla-io/ottla/test/poll"
 )
 
 // .ci/kafka VERSION --record renews this file.
@@ -55,7 +56,13 @@ func TestDataJudgedByKafka(t *testing.T) {
 	if *kafka != "" {
 		s.now = time.Now().UnixMilli()
 		s.tell(&got, nil, func(req protocol.Request, version int16) protocol.Response {
-			return askKafkaData(t, *kafka, req, version)
+			var resp protocol.Response
+			poll.Until(t, time.Minute, "a producer id", func() bool { // a new Kafka first loads its coordinator, and a block of ids
+				resp = askKafkaData(t, *kafka, req, version)
+				id, isID := resp.(*protocol.InitProducerIdResponse)
+				return !isID || id.ErrorCode == 0
+			})
+			return resp
 		})
 		if err := os.WriteFile(dataJudgedFile, got.Bytes(), 0o644); err != nil {
 			t.Fatal(err)

@@ -198,7 +198,6 @@ func transactionQuestions() []dataQuestion {
 	}
 	// One after the other: outside, plain; aborted; committed; open.
 	all = append(all, produce("outside", 9, 1, part{"txn", 0, batchOf(1)}))
-	settle(begin) // there is no block of producer ids yet
 	settle(begin)
 	settle(add)
 	all = append(all, write(0))

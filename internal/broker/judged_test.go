@@ -68,7 +68,7 @@ func TestJudgedByKafka(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			line, err := json.Marshal(judgement{name, answer})
+			line, err := json.Marshal(judgement{name, noPrivateTags.ReplaceAll(answer, nil)})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func TestJudgedByKafka(t *testing.T) {
 }
 
 var (
-	noPrivateTags    = regexp.MustCompile(`,\s*"UnknownTags": null`)
+	noPrivateTags    = regexp.MustCompile(`,\s*"UnknownTags": ?null`)
 	errorMessageLine = regexp.MustCompile(`^ *"ErrorMessage": "(.+)",?$`)
 	objectNameLine   = regexp.MustCompile(`^ *"(?:ResourceName|User)": "(.+)",?$`)
 )
