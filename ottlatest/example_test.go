@@ -26,7 +26,8 @@ func TestExampleOneNode(t *testing.T) {
 func TestExampleKillALeader(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.Topic("orders", 1),
-		ottlatest.Setting("min.insync.replicas", "2"), ottlatest.Setting("broker.session.timeout.ms", "1000"))
+		ottlatest.Setting("min.insync.replicas", "2"),
+		ottlatest.Setting("broker.session.timeout.ms", "1000"), ottlatest.Setting("broker.heartbeat.interval.ms", "100"))
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.DefaultProduceTopic("orders"), kgo.ConsumeTopics("orders"))
 	if err != nil {

@@ -78,3 +78,11 @@ func (m *Manager) logStillRecovering() {
 		m.env.Logger().Info("Staying fenced until the logs and settings are ready", "broker", m.id)
 	}
 }
+
+// warnOfRareHeartbeats only warns, because the session timeout that counts is the active controller's.
+func (m *Manager) warnOfRareHeartbeats() {
+	if 2*m.heartbeatInterval > m.sessionTimeout {
+		m.env.Logger().Warn("This broker may be fenced between two heartbeats; lower broker.heartbeat.interval.ms to half of broker.session.timeout.ms or less",
+			"broker", m.id, "interval", m.heartbeatInterval, "sessionTimeout", m.sessionTimeout)
+	}
+}

@@ -184,6 +184,7 @@ func New(o Options) *Manager {
 	}
 	slices.SortFunc(l.logDirs, uuid.UUID.Compare)
 	l.epoch.Store(-1)
+	l.warnOfRareHeartbeats()
 	return l
 }
 

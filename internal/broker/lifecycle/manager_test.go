@@ -360,3 +360,18 @@ func TestShutdown(t *testing.T) {
 		}
 	})
 }
+
+func TestRareHeartbeatsGetAWarning(t *testing.T) {
+	for session, want := range map[string]bool{"1000": true, "3999": true, "4000": false, "9000": false} {
+		entries, _ := config.ParseProperties("server.properties", []byte(properties+"broker.session.timeout.ms="+session))
+		cfg, err := config.New(entries)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var trace strings.Builder
+		New(Options{Env: sim.NewWorld(1, sim.Options{Trace: &trace}).NewNode("n1"), Config: cfg})
+		if warned := strings.Contains(trace.String(), "lower broker.heartbeat.interval.ms"); warned != want {
+			t.Errorf("a session of %s ms: warned is %t, want %t", session, warned, want)
+		}
+	}
+}
