@@ -17,6 +17,7 @@ func TestDumpLogReadsSavedCopiesOfDamagedSegments(t *testing.T) {
 	_, want, _ := strings.Cut(whole, "\n") // the first line names the file
 	for name, isSegment := range map[string]bool{
 		segment + ".1700000000000.damaged": true, segment + ".5-9.damaged": true, "ottla-journal.1700000000000.damaged": false,
+		segment + ".1700000000000.unverified": true,
 	} {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, data, 0o644); err != nil {

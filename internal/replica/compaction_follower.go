@@ -3,7 +3,6 @@ package replica
 import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -20,29 +19,6 @@ const (
 	notBehind        = 0
 	copyingFromEmpty = -1
 )
-
-// dropUnverified truncates the records that the leader cannot compare with its compacted log, and then removes the
-// records from d. Only the first response of a leader epoch counts, because all later records are that leader's.
-// The caller holds mu for reading.
-func (p *Partition) dropUnverified(log Log, d *protocol.FetchResponsePartitionData) error {
-	verified := &p.ext.healing.verifiedEpoch
-	if verified.Load() == p.state.LeaderEpoch+1 {
-		return nil
-	}
-	notice, _ := d.CompactionNotice()
-	keepTo := divergence.KeptEnd(log, log.CompactionHistory().GapsTo, notice.VerifiedTo)
-	if notice.Unverified && keepTo < log.EndOffset() {
-		d.Records = nil
-		end := log.EndOffset()
-		if err := log.TruncateTo(keepTo); err != nil {
-			return err
-		}
-		p.logTruncation(end, log.EndOffset(), "the leader has compacted the offsets of records that may be uncommitted")
-		p.logPossiblyLost(log.EndOffset())
-	}
-	verified.Store(p.state.LeaderEpoch + 1)
-	return nil
-}
 
 // mayBeCompacted reports whether a response has records that the leader's cleaner may have reached.
 // They lie below its high watermark, unless a crash has set that back. Above it, the gaps in a mirror

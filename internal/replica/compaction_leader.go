@@ -102,9 +102,9 @@ func (p *Partition) isUnverified(log Log, f *Fetch, part *FetchPart) bool {
 
 // verifiedEnd is divergence.VerifiedEnd. It reads only the headers of batches. What it cannot read is no gap: the
 // follower may have the last good copy. Nor does the fetch fail, or one bad sector would stop the follower for good.
-func verifiedEnd(log Log, offset int64) int64 {
-	end := divergence.VerifiedEnd(log, offset, func(from int64) bool {
-		region, err := log.Read(from, 1, true, offset)
+func verifiedEnd(log Log, offset int64, lastEpoch int32) int64 {
+	end := divergence.VerifiedEnd(log, offset, lastEpoch, func(from, to int64) bool {
+		region, err := log.Read(from, 1, true, to)
 		defer region.Release()
 		return err != nil || region.Len > 0
 	})

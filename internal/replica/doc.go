@@ -36,7 +36,7 @@
 //     halves of a fetch apart, so fetch.go also has branches for pushOnly and confirmOnly. Skip those too.
 //   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
-//   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,
+//   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go, unverified.go,
 //     recopy.go, damage.go, full_follower.go and package repair.
 //   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
 //   - Balancing throttles its own copies: balancer.go.

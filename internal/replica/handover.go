@@ -127,17 +127,6 @@ func (p *Partition) logLostAcknowledged(newEnd int64) {
 	logger.Warn("Discarded records from before a crash that the new leader lacks; any that were written with acks=1 are lost")
 }
 
-// logPossiblyLost is logLostAcknowledged for records in a gap of the leader's compacted log. No replica knows
-// whether they were committed. The caller holds mu.
-func (p *Partition) logPossiblyLost(newEnd int64) {
-	acknowledged, recovered := p.ext.gate.Truncated(newEnd)
-	if acknowledged+recovered == 0 || slices.Contains(acksAllTopics, p.Topic) {
-		return
-	}
-	p.m.env.Logger().Warn("Truncated records that the leader has compacted or never had; only those written with acks=1 or acks=0 can be lost",
-		"topic", p.Topic, "partition", p.Index, "offset", newEnd, "count", max(acknowledged, recovered), "leader", p.state.Leader)
-}
-
 // logUnconfirmed warns at a shutdown of the records that the next process may discard without knowing
 // that they were acknowledged.
 func (m *Manager) logUnconfirmed() {

@@ -44,7 +44,7 @@ func (p *Partition) addVerdict(log Log, f *Fetch, part *FetchPart, r *FetchResul
 	// Even a response without records would raise the follower's high watermark over unverified records.
 	verifiedTo := part.Offset
 	if needsNotice && p.isUnverified(log, f, part) {
-		verifiedTo = verifiedEnd(log, part.Offset)
+		verifiedTo = verifiedEnd(log, part.Offset, part.LastFetchedEpoch)
 	}
 	isUnverified := verifiedTo < part.Offset
 	if isUnverified || (needsNotice && r.Records.Len > 0) {

@@ -3,10 +3,12 @@ package sim
 import (
 	"fmt"
 	"path"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/env"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -76,8 +78,66 @@ func TestUnverifiedFollowerKeepsWhatTheLeaderCannotRead(t *testing.T) {
 	}
 }
 
+// A later batch of the same epoch proves that the leader has had the follower's records.
+func TestGapWithinAnEpochNeedsNoTruncation(t *testing.T) {
+	r, away := returnToGap(t, func(r *tableRun, _ *Member) {
+		r.do(func(a *actor) { r.put(a, "later", "acknowledged", false) })
+	}, func(*tableRun, *Member) {})
+	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
+		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
+	}
+}
+
+func TestUnverifiedFollowerSavesWhatTheLeaderHasLost(t *testing.T) {
+	r, away := returnToGap(t, func(*tableRun, *Member) {}, func(r *tableRun, m *Member) {
+		file := r.segmentFile(m, 0)
+		r.whileDown(m, func() { r.editFile(m, file+".log", func(b []byte) []byte { return b[:batchStart(b, 1)] }) })
+	})
+	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 1 || !slices.Equal(saved, []int64{1, 2, 3}) {
+		t.Errorf("the follower's log ends at %d, and it has saved %v, want 1 and the other three records", end, saved)
+	}
+}
+
+func TestUnverifiedFollowerKeepsWhatItCannotSave(t *testing.T) {
+	r, away := returnToGap(t, func(r *tableRun, away *Member) {
+		(&diskRun{tableRun: r}).leaveFree(1<<20, away)
+	}, func(*tableRun, *Member) {}, "ottla.log.disk.reserve.bytes=2000000")
+	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
+		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
+	}
+}
+
+// savedOffsets returns the base offsets of the batches in a replica's *.unverified files.
+func (r *tableRun) savedOffsets(m *Member) (offsets []int64) {
+	dir := r.logOf(m).Dir()
+	entries, err := m.machine.FS().ReadDir(dir)
+	r.must(err)
+	for _, e := range entries {
+		if path.Ext(e.Name()) != ".unverified" {
+			continue
+		}
+		data, err := env.ReadFile(m.machine.FS(), path.Join(dir, e.Name()))
+		r.must(err)
+		for len(data) > 0 {
+			batch, rest, err := record.NextStored(data)
+			r.must(err)
+			r.must(batch.CheckCRC())
+			offsets = append(offsets, batch.BaseOffset())
+			data = rest
+		}
+	}
+	return offsets
+}
+
 // endAfterReturn returns how many of its four records such a follower keeps.
 func endAfterReturn(t *testing.T, damageLeader func(*tableRun, *Member), settings ...string) int64 {
+	r, away := returnToGap(t, func(*tableRun, *Member) {}, damageLeader, settings...)
+	return r.logOf(away).EndOffset()
+}
+
+// returnToGap stops a follower that has four records, and passes it to onceAway. Before it returns, the leader epoch
+// ends, and the new leader's cleaner removes the second and the fourth record.
+func returnToGap(t *testing.T, onceAway, damageLeader func(*tableRun, *Member), settings ...string) (*tableRun, *Member) {
 	configs := append([]string{"leader.replication.throttled.replicas=*"}, eagerCompaction...)
 	r := newTableRun(t, 1, configs, append(settings, "ottla.replica.streaming.enable=false")...)
 	first, second, away := r.roles()
@@ -92,13 +152,17 @@ func endAfterReturn(t *testing.T, damageLeader func(*tableRun, *Member), setting
 	checkpoint := path.Join(path.Dir(r.logOf(away).Dir()), "replication-offset-checkpoint")
 	r.whileDown(away, func() {
 		r.must(away.machine.FS().RemoveAll(checkpoint))
+		onceAway(r, away)
+		r.traffic(time.Second)
+		r.whileDown(first, func() {})
+		r.RunFor(5 * time.Second)
 		r.traffic(5 * time.Second)
 		r.throttleLeader(second, "0")
 		r.must(r.Shutdown(first))
 		damageLeader(r, second)
 	})
 	r.RunFor(10 * time.Second)
-	return r.logOf(away).EndOffset()
+	return r, away
 }
 
 // appendUncommitted gives a record to a leader that is cut off from a follower in its ISR.

@@ -28,7 +28,7 @@ func NewDumpLog(s *command.Streams) *cobra.Command {
 		Short: "Print the contents of log segments, indexes and snapshots",
 		Long: `Print the contents of a partition's files, as kafka-dump-log.sh does: log segments (.log), snapshots of the
 metadata (.checkpoint), offset and time indexes (.index, .timeindex), producer states (.snapshot) and aborted
-transactions (.txnindex). It also reads the saved copies of damaged segments (.log.*.damaged). Files may be
+transactions (.txnindex). It also reads saved records (.log.*.damaged, .log.*.unverified). Files may be
 read while a server writes them.`,
 		Example: `  ottla dump-log --files ottla-data/orders-0/00000000000000000000.log --print-data-log
   ottla dump-log --files ottla-data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder
@@ -191,9 +191,10 @@ func (d *dump) file(name string) error {
 	return nil
 }
 
-// kindOf returns a file's extension, and ".log" for the saved copy of a damaged segment.
+// kindOf returns a file's extension, and ".log" for a saved copy of records.
 func kindOf(name string) string {
-	if filepath.Ext(name) == ".damaged" && strings.Contains(filepath.Base(name), ".log.") {
+	isSaved := filepath.Ext(name) == ".damaged" || filepath.Ext(name) == ".unverified"
+	if isSaved && strings.Contains(filepath.Base(name), ".log.") {
 		return ".log"
 	}
 	return filepath.Ext(name)

@@ -12,15 +12,16 @@ func IsUnverified(offset int64, lastEpoch int32, gapsTo int64) bool {
 	return lastEpoch >= 0 && gapsTo > 0 && offset <= gapsTo
 }
 
-// VerifiedEnd returns how far a log that ends at offset, and has passed Check, agrees with the leader's. That is up
-// to the leader's last batch before offset, whose epoch is certain. hasBatch reports whether the leader has a batch
-// between from and offset. In doubt it says true, which leaves Check's verdict as it is.
-func VerifiedEnd(leader Log, offset int64, hasBatch func(from int64) bool) int64 {
+// VerifiedEnd returns how far a log that ends at offset, in lastEpoch, and has passed Check, agrees with the leader's.
+// That is up to the leader's last batch before the end of that epoch, because a batch's own epoch is certain. hasBatch
+// reports whether the leader has a batch in [from, to). In doubt it says true, which leaves Check's verdict as it is.
+func VerifiedEnd(leader Log, offset int64, lastEpoch int32, hasBatch func(from, to int64) bool) int64 {
 	start := leader.StartOffset()
-	if offset <= start || hasBatch(offset-1) {
+	_, epochEnd := leader.EndOffsetForEpoch(lastEpoch)
+	if offset <= start || epochEnd < offset || hasBatch(offset-1, epochEnd) {
 		return offset
 	}
-	return start + int64(sort.Search(int(offset-start), func(i int) bool { return !hasBatch(start + int64(i)) }))
+	return start + int64(sort.Search(int(offset-start), func(i int) bool { return !hasBatch(start+int64(i), offset) }))
 }
 
 // KeptEnd returns how much of its log an unverified follower keeps. Compaction touches only committed records,

@@ -284,8 +284,8 @@ func (s *stepper) verifiedEnd(fetch modelFetch) int8 {
 	log := s.log(follower)
 	isUnverified := divergence.IsUnverified(int64(fetch.offset), int32(fetch.lastEpoch), int64(s.log(leader).gapsTo))
 	if isUnverified && s.node(leader).tracker.MayDiscard(follower, int64(fetch.offset)) {
-		verifiedTo := divergence.VerifiedEnd(s.log(leader), int64(fetch.offset), func(from int64) bool {
-			return s.log(leader).hasBatch(int8(from), fetch.offset)
+		verifiedTo := divergence.VerifiedEnd(s.log(leader), int64(fetch.offset), int32(fetch.lastEpoch), func(from, to int64) bool {
+			return s.log(leader).hasBatch(int8(from), int8(to))
 		})
 		return int8(divergence.KeptEnd(log, int64(log.gapsTo), verifiedTo))
 	}

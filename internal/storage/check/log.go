@@ -118,6 +118,8 @@ func (l *logCheck) checkOtherFile(name string) {
 		l.note(path, -1, "was being written when the node stopped")
 	case strings.HasSuffix(name, layout.SavedSuffix):
 		l.note(path, -1, "is the copy of a segment from before it was repaired")
+	case strings.HasSuffix(name, layout.UnverifiedSuffix):
+		l.note(path, -1, "is the copy of records that were truncated because the leader could not verify them")
 	case strings.HasSuffix(name, layout.SwapSuffix):
 		l.note(path, -1, "is a compacted file that the next start swaps in")
 	default:
