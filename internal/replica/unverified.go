@@ -1,12 +1,9 @@
 package replica
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/replica/unmirrored"
-	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // A leader cannot verify a follower's records in a gap at the end of a leader epoch (divergence/compacted.go), so the
@@ -31,8 +28,12 @@ func (p *Partition) dropUnverified(log Log, d *protocol.FetchResponsePartitionDa
 	return nil
 }
 
-// saveAndTruncate keeps the records that it cannot save in the log, as Kafka does. The caller holds mu for reading.
+// saveAndTruncate fails while the disk is full, like an append. Records that it cannot save for another reason stay
+// in the log, as in Kafka. The caller holds mu for reading.
 func (p *Partition) saveAndTruncate(log Log, offset int64) error {
+	if log.IsDiskFull() {
+		return ErrDiskFull
+	}
 	logger := p.m.env.Logger().With("topic", p.Topic, "partition", p.Index, "offset", offset,
 		"count", log.EndOffset()-offset, "leader", p.state.Leader)
 	path, err := p.saveTail(log, offset)
@@ -44,19 +45,15 @@ func (p *Partition) saveAndTruncate(log Log, offset int64) error {
 	if err := log.TruncateTo(offset); err != nil {
 		return err
 	}
-	acknowledged, recovered := p.ext.gate.Truncated(log.EndOffset())
-	if acknowledged+recovered == 0 || slices.Contains(acksAllTopics, p.Topic) {
-		logger.Info("Saved and truncated records that the leader cannot verify", "file", path)
-		return nil
-	}
-	logger.Warn("Truncated records that the leader has compacted or never had; if keys are missing, read their copy with ottla dump-log",
+	p.ext.gate.Truncated(log.EndOffset())
+	logger.Warn("Truncated records that the leader has compacted, lost or never had; if keys are missing, read the file with ottla dump-log --print-data-log",
 		"file", path)
 	return nil
 }
 
 func (p *Partition) saveTail(log Log, offset int64) (path string, err error) {
 	if !p.m.logs.HasSpaceToStartOver(log, unmirrored.Bytes(log, offset)) {
-		return "", storage.ErrDiskFull
+		return "", ErrDiskFull
 	}
 	return log.SaveTail(offset)
 }

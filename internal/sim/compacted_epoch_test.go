@@ -98,10 +98,27 @@ func TestUnverifiedFollowerSavesWhatTheLeaderHasLost(t *testing.T) {
 	}
 }
 
-func TestUnverifiedFollowerKeepsWhatItCannotSave(t *testing.T) {
+func TestUnverifiedFollowerWaitsForSpace(t *testing.T) {
 	r, away := returnToGap(t, func(r *tableRun, away *Member) {
 		(&diskRun{tableRun: r}).leaveFree(1<<20, away)
 	}, func(*tableRun, *Member) {}, "ottla.log.disk.reserve.bytes=2000000")
+	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
+		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
+	}
+	(&diskRun{tableRun: r}).leaveFree(1<<30, away)
+	r.RunFor(30 * time.Second)
+	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 3 || !slices.Equal(saved, []int64{3}) {
+		t.Errorf("with space, the follower's log ends at %d, and it has saved %v, want 3 and its last record", end, saved)
+	}
+}
+
+func TestUnverifiedFollowerKeepsWhatItCannotSave(t *testing.T) {
+	r, away := returnToGap(t, func(r *tableRun, away *Member) {
+		r.editFile(away, path.Join(firstDir, workloadTopic+"-0", "00000000000000000000.log"), func(b []byte) []byte {
+			b[len(b)-2] ^= 1
+			return b
+		})
+	}, func(*tableRun, *Member) {}, "ottla.log.repair.enable=false")
 	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
 		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
 	}
