@@ -20,7 +20,9 @@ func (l *Log) SaveTail(offset int64) (path string, err error) {
 		return "", err
 	}
 	err = l.writeBatches(io.NewOffsetWriter(f, 0), offset)
-	err = errors.Join(err, f.Sync(), f.Close(), l.fsys.SyncDir(l.Dir()))
+	err = errors.Join(err, f.Sync())
+	err = errors.Join(err, f.Close())
+	err = errors.Join(err, l.fsys.SyncDir(l.Dir()))
 	if err != nil {
 		_ = l.fsys.Remove(path) // the log still has the records
 		return "", err
