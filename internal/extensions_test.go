@@ -13,7 +13,7 @@ import (
 var privateNumber = regexp.MustCompile(`(?m)^(?:const |\t)(\w*[Tt]ag|Key\w+)(?: +\w+)? += (\d\d_?\d\d\d)\b`)
 
 func TestEveryExtensionOfTheProtocolIsListed(t *testing.T) {
-	const page = "../docs/design/extensions.md"
+	const page = "../docs/formats.md"
 	listed, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -10,5 +10,9 @@
 // the shard is loaded again. What was appended and may still be lost (the node was deposed) is forgotten together with the
 // whole shard, and everybody who waits for it is told to look for the new coordinator.
 //
+// A shard appends its open batch after the events that are already queued, so that their writes share
+// it (write.go). A high watermark counts only while the broker leads in the shard's epoch (shard.go).
+// Mass deletions are split into batches below max.message.bytes.
+//
 // Sources: KIP-848 (section on the new group coordinator), KIP-447 (fetching waits for pending offsets).
 package coordinator

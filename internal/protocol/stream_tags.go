@@ -8,7 +8,7 @@ import (
 )
 
 // The private tagged fields of Fetch with which two Ottla brokers turn a fetch session into a stream.
-// Kafka skips them. docs/design/streaming.md describes the exchange.
+// Kafka skips them. docs/design/4-streaming.md describes the exchange.
 const (
 	canStreamTag    = 20350 // in a request and its response; empty
 	streamUpdateTag = 20351 // in a request

@@ -82,7 +82,7 @@ func (q *Quorum) recordTransition() string {
 }
 
 // recordBallot adds this node's response to a vote request to its history, with the reason if it is
-// a rejection. upToDate says that the candidate's log is at least as long as this node's.
+// a rejection. upToDate is as in canGrant.
 func (q *Quorum) recordBallot(b Ballot, upToDate bool) {
 	reason := ""
 	switch e := q.election; {

@@ -92,8 +92,9 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	return q.voteReply(version, 0, granted)
 }
 
-// canGrant decides on a vote in the current epoch. upToDate says that the candidate's log is at
-// least as long as this node's. Granting a pre-vote commits the node to nothing.
+// canGrant decides on a vote in the current epoch. upToDate says that the candidate's log ends in a
+// later epoch than this node's, or in the same epoch and is at least as long. Granting a pre-vote
+// commits the node to nothing.
 func (q *Quorum) canGrant(k ReplicaKey, upToDate, preVote bool) bool {
 	switch s := q.state.(type) {
 	case *unattachedState, *prospectiveState:

@@ -11,7 +11,7 @@ import (
 
 // A follower in the ISR is slow once it has not been caught up for slowLag. The connections that write
 // to its partition then have one request in progress, as in Kafka, so that pipelined requests do not
-// evict it. See docs/design/backpressure.md.
+// evict it. See docs/design/4-streaming.md.
 const slowLag = time.Second
 
 // isAnyFollowerSlow reports whether a member of the ISR is slow. The caller holds mu, and this broker leads.

@@ -12,7 +12,7 @@ import (
 // A stream is a follower's fetch session in which the two halves of a Fetch travel apart. An update is a
 // Fetch that confirms offsets and returns no records. A push (stream_push.go) is a Fetch that returns
 // records and confirms nothing. Both go through Partition.fetch, which has all the rules.
-// docs/design/streaming.md gives the reasons.
+// docs/design/4-streaming.md gives the reasons.
 
 // fetchKind says which of its two effects a Fetch has.
 type fetchKind int8

@@ -57,7 +57,7 @@ type Context struct {
 func (c *Context) IsAbandoned() bool { return c != nil && c.Superseded != nil && c.Superseded.Load() }
 
 // IsFromOttla reports whether the peer has named itself in ApiVersions as the nodes and tools of every release
-// do. With that it asks for the private tagged fields of responses (docs/design/extensions.md).
+// do. With that it asks for the private tagged fields of responses (docs/formats.md).
 func (c *Context) IsFromOttla() bool { return c.ClientSoftwareName == "ottla" }
 
 // Conn is what a handler may ask of a connection.

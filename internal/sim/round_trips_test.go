@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// These tests count round trips in virtual time. docs/design/round-trips.md explains each limit.
+// These tests count round trips in virtual time. docs/performance.md explains each limit.
 
 const (
 	zoneRoundTrip = 20 * time.Millisecond

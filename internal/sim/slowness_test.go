@@ -16,7 +16,7 @@ import (
 )
 
 // TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that offer twice its rate, and a
-// reassignment. It checks the rule of docs/design/backpressure.md: requests are appended in their order,
+// reassignment. It checks the rule of docs/design/4-streaming.md: requests are appended in their order,
 // idempotent producers have no duplicates, one producer evicts no follower, and all recover when the
 // bottleneck ends. Seeds that end in the same digit have the same kind of bottleneck.
 func TestSlownessSeeds(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 // This file lets a log satisfy flush.messages through its directory's journal. Only the active
 // segment is ever linked to the journal, and the link ends before anything but an append changes that
-// segment. docs/design/journal.md has the reasons.
+// segment. docs/design/5-storage.md has the reasons.
 
 // journalState is written under Log.mu.
 type journalState struct {

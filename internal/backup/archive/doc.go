@@ -3,5 +3,5 @@
 // Called by the backup's writer, its restore and its upkeep, each on its task.
 //
 // Never overwrites an object, and never takes an object that it cannot parse for an absent one. No key
-// contains a name of the cluster. docs/design/backup.md specifies the format.
+// contains a name of the cluster. docs/formats.md specifies the format.
 package archive

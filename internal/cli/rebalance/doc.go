@@ -1,5 +1,5 @@
 // Package rebalance is the command rebalance. It surveys a cluster, has package balance plan the
-// moves, prints the plan, and carries it out in throttled batches. docs/design/balancing.md explains
+// moves, prints the plan, and carries it out in throttled batches. docs/design/appendix.md explains
 // how a run survives its own death and that of a broker.
 //
 // Called by package cli. It uses only Kafka's admin APIs, so it works on Kafka too.

@@ -15,6 +15,11 @@
 // Never acknowledges an offset commit or reveals an assignment before the high watermark has passed
 // its record. Never uses a clock or a random source other than env's.
 //
+// Consumer, share and streams groups change their stored state only by replaying records, and share one
+// reconciliation (package membership). A target assignment may span batches, so its epoch record comes
+// last. A large target assignment is computed from a snapshot. It takes effect for its own epoch even
+// if the group has moved on, so that members who keep joining and leaving cannot starve it.
+//
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of
 // offsets), KIP-345 (static members), KIP-389 (group size), KIP-394 (known member id), KIP-447
 // (stable offsets), KIP-496 (OffsetDelete), KIP-518 and KIP-848 (ListGroups filters), KIP-559

@@ -7,4 +7,6 @@
 //
 // Never accepts a write from an older leader epoch or state epoch. Never prunes the log past the
 // latest committed snapshot of any key: the topic is not compacted.
+//
+// While a partition of __share_group_state has records of an unknown type, it is not pruned at all.
 package share

@@ -9,6 +9,9 @@
 // Never sends a marker before the decision is committed, and never changes a decision. Never
 // responds before the state that the response rests on is committed.
 //
+// A marker invalidates a verification that is still running for its producer (package
+// storage/producer), so a late write cannot reopen the transaction.
+//
 // Sources: KIP-98, KIP-360 (epoch bump), KIP-588 (PRODUCER_FENCED), KIP-664 (describe and list),
 // KIP-890 (verification, transaction version 2), KIP-939 (two-phase commit), KIP-1228 (marker version).
 package txn

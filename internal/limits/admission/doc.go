@@ -9,5 +9,19 @@
 // Never blocks a small request other than Produce: heartbeats, votes and incremental fetches pass
 // whatever other clients hold.
 //
+// # Socket buffers
+//
+// No fixed size suits both a rack and a region, so the kernel tunes each buffer unless the operator
+// sets a size. That alone would let each stalled connection hold megabytes. On Linux, accepted sockets
+// therefore have two bounds. A socket's unsent bytes are limited to 5 ms of its rate, between 128 KiB
+// and 1 MiB (package env/real). And all buffers share a budget (socket_buffers.go).
+//
+// A buffer whose growth does not fit into the budget is set back at once. Idle and large buffers then
+// shrink until a quarter of the budget is free. When there is room again, the kernel resumes tuning the
+// buffer. Before Linux 5.14, the buffer only gets its previous size, which net.core.rmem_max or
+// wmem_max can clip.
+//
+// Outbound connections are not charged, because a node has only a few for each peer.
+//
 // Sources: KIP-72 (request memory), KIP-308 and KIP-402 (connection limits), KIP-612 (creation rate).
 package admission

@@ -5,4 +5,7 @@
 //
 // Never knows the high watermark: the caller must not truncate committed records or advance the log
 // start offset past uncommitted ones.
+//
+// A broker may have to truncate its whole log, because only controllers are formatted with a first
+// snapshot.
 package raftlog

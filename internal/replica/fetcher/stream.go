@@ -15,7 +15,7 @@ import (
 
 // stream is the follower's side of a fetch session that an Ottla leader streams. The leader pushes records
 // as they are appended, and the follower sends updates, which get no response. Both are built and handled
-// as the requests and responses of Fetch are. docs/design/streaming.md gives the reasons.
+// as the requests and responses of Fetch are. docs/design/4-streaming.md gives the reasons.
 type stream struct {
 	f       *fetcher
 	conn    *rpc.Stream

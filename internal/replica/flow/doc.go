@@ -7,5 +7,5 @@
 //
 // Never sees a partition, a socket or a clock: it gets byte counts and the time. Never makes a push
 // smaller than a Fetch response would be, except for a throttle. It only decides when the next one may
-// start. docs/design/streaming.md gives the reasons.
+// start. docs/design/4-streaming.md gives the reasons.
 package flow

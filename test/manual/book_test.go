@@ -1,0 +1,86 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// quotation matches a block of the book that is marked like "trace raft/election".
+var quotation = regexp.MustCompile("(?s)```trace ([^\n]*)\n(.*?)```")
+
+// traceDirs says where each package keeps its traces.
+var traceDirs = map[string]string{
+	"raft":       "../../internal/raft/testdata/traces",
+	"controller": "../../internal/controller/testdata/traces",
+	"replica":    "../../internal/replica/testdata",
+}
+
+// The packages' own tests compare the traces with the code, so a quotation that passes here is true of the code.
+func TestTheBookQuotesItsTraces(t *testing.T) {
+	pages, err := filepath.Glob(docs + "design/*.md")
+	check(t, err)
+	quoted := map[string]bool{}
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		check(t, err)
+		for _, m := range quotation.FindAllStringSubmatch(string(text), -1) {
+			pkg, name, _ := strings.Cut(m[1], "/")
+			quoted[pkg] = true
+			trace, err := os.ReadFile(filepath.Join(traceDirs[pkg], name+".txt"))
+			check(t, err)
+			if missing := missingPassage(string(trace), m[2]); missing != "" {
+				t.Errorf("%s quotes lines that the trace %s lacks at that point. Correct the quotation, and the text and picture beside it:\n%s",
+					page, m[1], missing)
+			}
+		}
+	}
+	for pkg := range traceDirs {
+		if !quoted[pkg] {
+			t.Errorf("the book quotes no trace of %s", pkg)
+		}
+	}
+}
+
+func TestAQuotationMustKeepTheLinesAndTheirOrder(t *testing.T) {
+	const trace = "a\n\n# a comment\nb\nc\nd\n"
+	for quote, want := range map[string]string{
+		"a\nb\n":      "",
+		"a\n...\nd\n": "",
+		"a\nc\n":      "a\nc",
+		"c\n...\na\n": "a",
+		"d\n...\nd\n": "d",
+		"a\n...\nx\n": "x",
+	} {
+		if got := missingPassage(trace, quote); got != want {
+			t.Errorf("quotation %q: the missing passage is %q, want %q", quote, got, want)
+		}
+	}
+}
+
+// missingPassage returns the first passage of a quotation that does not follow its predecessor in the trace, or "".
+// A line "..." separates two passages.
+func missingPassage(trace, quote string) string {
+	rest := significantLines(trace)
+	for text := range strings.SplitSeq(quote, "\n...\n") {
+		passage := significantLines(text)
+		for len(rest) >= len(passage) && !slices.Equal(rest[:len(passage)], passage) {
+			rest = rest[1:]
+		}
+		if len(rest) < len(passage) {
+			return strings.Join(passage, "\n")
+		}
+		rest = rest[len(passage):]
+	}
+	return ""
+}
+
+// significantLines leaves out empty lines and comments.
+func significantLines(text string) []string {
+	return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
+		return line == "" || strings.HasPrefix(line, "#")
+	})
+}
