@@ -20,6 +20,7 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
+NONE < duration < config, env, protocol, record, cli/command, security/refresh, controller/operation;
 NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logging/logattr, condition, /schemas;
 NONE < logging/plural < mirror/cutover, backup/archive, cli/command;
 logging/logattr, condition < env;

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -154,12 +155,12 @@ func (c *copier) onResponse(f *fetch) {
 	}
 	c.enqueue(passed) // a broker fills its response from the front
 	c.enqueue(served)
-	now, pause := c.task.Env.Monotonic(), time.Duration(f.resp.ThrottleTimeMs)*time.Millisecond
+	now, pause := c.task.Env.Monotonic(), duration.Millis(f.resp.ThrottleTimeMs)
 	if bytes == 0 {
 		pause = cmp.Or(pause, 10*time.Millisecond)
 	}
 	if c.notBefore = max(c.notBefore, now+pause); c.Throttle > 0 {
-		c.notBefore += time.Duration(float64(bytes) / float64(c.Throttle) * float64(time.Second))
+		c.notBefore += duration.Scale(time.Second, float64(bytes)/float64(c.Throttle))
 	}
 }
 

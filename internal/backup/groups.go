@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
@@ -109,7 +110,7 @@ func (r *round) awaitCommits() error {
 		if poll == commitPolls {
 			return errors.New("a transaction waits for its commit markers")
 		}
-		r.task.Sleep(time.Duration(min(poll, 20)) * time.Millisecond)
+		r.task.Sleep(duration.Millis(min(poll, 20)))
 		var now map[int64]bool
 		now, err = r.listTransactions()
 		for id := range waiting {

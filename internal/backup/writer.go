@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -151,7 +152,7 @@ func Run(t *task.Task, o Options) error {
 		case o.Once:
 			err = r.shortfall()
 		default:
-			pause = r.started + o.Interval - now
+			pause = r.started + min(o.Interval, duration.Forever) - now
 		}
 		if o.Once && now-progressed > patience && attempt > 1 { // the first may have spent that time on a frozen broker
 			return fmt.Errorf("the backup is incomplete after %v without progress: %w", patience, cmp.Or(r.setback(), err))

@@ -129,7 +129,7 @@ func New(d Deps) *Broker {
 		controller: d.Controller, producerBudget: d.ProducerBudget, clientState: d.ClientState, mistakes: newMistakes(d.Env),
 
 		fetchMaxBytes:  d.Config.Int("fetch.max.bytes"),
-		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,
+		requestTimeout: d.Config.Duration("request.timeout.ms"),
 	}
 	b.img.Store(image.Empty)
 	b.applied.Store(image.Empty)

@@ -2,9 +2,9 @@ package broker
 
 import (
 	"errors"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -36,7 +36,7 @@ func (b *Broker) DeleteRecords(
 			deletions = append(deletions, d)
 		}
 	}
-	b.replicas.DeleteRecords(deletions, time.Duration(req.TimeoutMs)*time.Millisecond, func(deletions []replica.Deletion) {
+	b.replicas.DeleteRecords(deletions, duration.Millis(req.TimeoutMs), func(deletions []replica.Deletion) {
 		// deletions has one result for each requested partition, in the same order.
 		resp := protocol.NewDeleteRecordsResponse()
 		for i := range requested {

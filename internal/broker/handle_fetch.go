@@ -2,9 +2,9 @@ package broker
 
 import (
 	"errors"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/routing"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/quota"
@@ -140,7 +140,7 @@ func (c *fetchCall) setParameters(req *protocol.FetchRequest) {
 	c.fromRepair = f.ReplicaID == replica.AnyReplicaReader && c.ctx.AuthorizeCluster(acl.ClusterAction)
 	f.Rack, f.Listener = req.RackId, c.ctx.Listener
 	f.ReadCommitted = req.IsolationLevel == 1
-	f.MaxWait = time.Duration(req.MaxWaitMs) * time.Millisecond
+	f.MaxWait = duration.Millis(req.MaxWaitMs)
 	f.MaxBytes = min(int(req.MaxBytes), c.b.fetchMaxBytes)
 	c.resp.ThrottleTimeMs = 0
 	if c.hasQuota() {
@@ -258,7 +258,7 @@ func (c *fetchCall) quotaClient() quota.Client {
 func (c *fetchCall) onRead(f *replica.Fetch) {
 	if c.hasQuota() {
 		if delay := c.ctx.Quotas.TryCharge(quota.Fetch, c.quotaClient(), float64(f.Bytes())); delay > 0 {
-			c.resp.ThrottleTimeMs = int32(delay.Milliseconds())
+			c.resp.ThrottleTimeMs = duration.Int32Millis(delay)
 			c.reply(nil, f.Discard())
 			return
 		}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/routing"
 	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -53,7 +53,7 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 		c.malformed = nil // the error of the whole request takes precedence
 	}
 	appendOp := b.replicas.NewAppend()
-	appendOp.Acks, appendOp.Timeout = req.Acks, time.Duration(req.TimeoutMs)*time.Millisecond
+	appendOp.Acks, appendOp.Timeout = req.Acks, duration.Millis(req.TimeoutMs)
 	appendOp.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
 	for i := range req.TopicData {
 		t := &req.TopicData[i]

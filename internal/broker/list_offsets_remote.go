@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"sync"
-	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -63,7 +63,7 @@ func (l *offsetLookups) callback(result *listedOffset) func(replica.TimestampOff
 // timeout and returns, and the last lookup or the timeout sends the response.
 func (l *offsetLookups) respondWhenDone(b *Broker, timeoutMs int32) {
 	if l.pendingLookups > 0 {
-		timeout := cmp.Or(time.Duration(max(timeoutMs, 0))*time.Millisecond, b.replicas.Tier().ListOffsetsTimeout())
+		timeout := cmp.Or(duration.Millis(max(timeoutMs, 0)), b.replicas.Tier().ListOffsetsTimeout())
 		l.timer = b.env.AfterFunc(timeout, func() {
 			l.mu.Lock()
 			l.unlockAndMaybeRespond(true)

@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // Roles a node can play (process.roles).
@@ -169,6 +172,9 @@ func (n *Node) Long(key string) int64 {
 	v, _ := strconv.ParseInt(n.values[key], 10, 64)
 	return v
 }
+
+// Duration returns a setting whose name ends with its unit, at most duration.Forever; 0 if null.
+func (n *Node) Duration(key string) time.Duration { return duration.Of(n.Long(key), mustHaveUnit(key)) }
 
 // Bool returns a truth value.
 func (n *Node) Bool(key string) bool { mustExist(key); return n.values[key] == "true" }

@@ -5,6 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // Synonym is a node setting from which a topic setting takes its value when the topic has none of its own.
@@ -95,6 +98,9 @@ func (t Topic) Long(key string) int64 {
 	n, _ := strconv.ParseInt(v, 10, 64)
 	return n
 }
+
+// Duration returns a setting whose name ends with its unit, at most duration.Forever.
+func (t Topic) Duration(key string) time.Duration { return duration.Of(t.Long(key), mustHaveUnit(key)) }
 
 // Int returns a whole number.
 func (t Topic) Int(key string) int { return int(t.Long(key)) }

@@ -2,10 +2,11 @@ package config
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // View looks up settings as one listener, one SASL mechanism or a client sees them. A null setting
@@ -63,10 +64,8 @@ func (v View) Long(key string) int64 {
 	return n
 }
 
-// Millis returns a duration that is given in milliseconds, capped so that sums do not overflow.
-func (v View) Millis(key string) time.Duration {
-	return time.Duration(min(v.Long(key), math.MaxInt64/4/int64(time.Millisecond))) * time.Millisecond
-}
+// Millis returns a duration that is given in milliseconds, at most duration.Forever.
+func (v View) Millis(key string) time.Duration { return duration.Millis(v.Long(key)) }
 
 // CheckClass fails if a setting names a Java class other than those that Ottla has equivalents of.
 func (v View) CheckClass(key string, builtIn ...string) error {

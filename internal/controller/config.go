@@ -59,19 +59,19 @@ func FromNode(node *config.Node, clusterID string) Config {
 		DefaultReplicationFactor: int16(node.Int("default.replication.factor")),
 		DeleteTopicsEnabled:      node.Bool("delete.topic.enable"),
 		UnstableFeatures:         node.Bool("unstable.feature.versions.enable"),
-		SessionTimeout:           time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
-		MaxIdleInterval:          time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
-		UncleanInterval:          time.Duration(node.Long("unclean.leader.election.interval.ms")) * time.Millisecond,
+		SessionTimeout:           node.Duration("broker.session.timeout.ms"),
+		MaxIdleInterval:          node.Duration("metadata.max.idle.interval.ms"),
+		UncleanInterval:          node.Duration("unclean.leader.election.interval.ms"),
 		Limit:                    operation.Limit(node.Int("controller.max.records.per.batch")),
 		CompareLogs:              node.Bool("ottla.unclean.recovery.enable"),
-		ReportTimeout:            time.Duration(node.Long("ottla.unclean.recovery.timeout.ms")) * time.Millisecond,
+		ReportTimeout:            node.Duration("ottla.unclean.recovery.timeout.ms"),
 		Demotion:                 node.Bool("ottla.demotion.enable"),
 		EarlyFencing:             node.Bool("ottla.broker.early.fencing.enable"),
 		HasAuthorizer:            node.String("authorizer.class.name") != "",
 		Tokens:                   tokenConfig(node),
 	}
 	if node.Bool("auto.leader.rebalance.enable") {
-		c.BalanceInterval = time.Duration(node.Long("leader.imbalance.check.interval.seconds")) * time.Second
+		c.BalanceInterval = node.Duration("leader.imbalance.check.interval.seconds")
 	}
 	return c
 }
@@ -79,9 +79,9 @@ func FromNode(node *config.Node, clusterID string) Config {
 func tokenConfig(node *config.Node) credentials.TokenConfig {
 	return credentials.TokenConfig{
 		Secret:        node.String("delegation.token.secret.key"),
-		MaxLifetime:   time.Duration(node.Long("delegation.token.max.lifetime.ms")) * time.Millisecond,
-		RenewPeriod:   time.Duration(node.Long("delegation.token.expiry.time.ms")) * time.Millisecond,
-		CheckInterval: time.Duration(node.Long("delegation.token.expiry.check.interval.ms")) * time.Millisecond,
+		MaxLifetimeMs: node.Long("delegation.token.max.lifetime.ms"),
+		RenewPeriodMs: node.Long("delegation.token.expiry.time.ms"),
+		CheckInterval: node.Duration("delegation.token.expiry.check.interval.ms"),
 	}
 }
 

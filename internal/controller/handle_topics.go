@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/controller/replication"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -23,7 +24,7 @@ func errDuplicateTopic(name string) error {
 
 // requestTimeout converts a request's TimeoutMs. The result is never 0, which would mean no
 // timeout.
-func requestTimeout(ms int32) time.Duration { return time.Duration(max(ms, 1)) * time.Millisecond }
+func requestTimeout(ms int32) time.Duration { return duration.Millis(max(ms, 1)) }
 
 // isForwarded reports whether a request came through a broker, which has validated it.
 func (c *Controller) isForwarded(ctx *rpc.Context) bool {

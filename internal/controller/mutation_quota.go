@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -49,4 +50,4 @@ func (q *mutationQuota) charge(partitions int) error {
 	return nil
 }
 
-func (q *mutationQuota) throttleMs() int32 { return int32(q.throttle.Milliseconds()) }
+func (q *mutationQuota) throttleMs() int32 { return duration.Int32Millis(q.throttle) }

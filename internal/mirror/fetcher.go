@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -200,7 +201,7 @@ func (f *fetcher) request() *protocol.FetchRequest {
 		f.holdDelay = 0
 	} else {
 		f.holdDelay = min(max(2*f.holdDelay, time.Millisecond), maxWait)
-		req.MaxWaitMs = int32(f.holdDelay.Milliseconds())
+		req.MaxWaitMs = duration.Int32Millis(f.holdDelay)
 	}
 	if len(f.held) == len(f.partitions) {
 		return nil
@@ -280,7 +281,7 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 		f.probeStalled()
 	}
 	if throttle := f.m.def.Throttle; throttle > 0 {
-		f.m.notBefore = max(f.m.notBefore, f.m.s.Env.Monotonic()) + time.Duration(float64(bytes)/float64(throttle)*float64(time.Second))
+		f.m.notBefore = max(f.m.notBefore, f.m.s.Env.Monotonic()) + duration.Scale(time.Second, float64(bytes)/float64(throttle))
 	}
 	return appends
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -81,7 +82,7 @@ func (s *Service) updateLags() {
 			if p.topic.Phase != mirrorledger.Promoted {
 				state, _ := p.state()
 				offsets, ms := p.lag(state, now)
-				lag.Offsets, lag.Longest = lag.Offsets+max(offsets, 0), max(lag.Longest, time.Duration(ms)*time.Millisecond)
+				lag.Offsets, lag.Longest = lag.Offsets+max(offsets, 0), max(lag.Longest, duration.Millis(ms))
 			}
 		}
 		lags = append(lags, lag)

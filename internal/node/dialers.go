@@ -23,8 +23,8 @@ func (n *Node) dialer(listener string) rpc.Dialer {
 	return rpc.Dialer{
 		Conditions:      n.conditions,
 		Security:        n.security.All()[listener],
-		SetupTimeout:    n.millis("socket.connection.setup.timeout.ms"),
-		SetupTimeoutMax: n.millis("socket.connection.setup.timeout.max.ms"),
+		SetupTimeout:    n.cfg.Duration("socket.connection.setup.timeout.ms"),
+		SetupTimeoutMax: n.cfg.Duration("socket.connection.setup.timeout.max.ms"),
 	}
 }
 
@@ -33,7 +33,7 @@ func (n *Node) dialer(listener string) rpc.Dialer {
 // which leaves the other half for a retry on a new connection. The result is at least a quarter of
 // the session, unless controller.socket.timeout.ms is smaller.
 func (n *Node) heartbeatTimeout() time.Duration {
-	session := n.millis("broker.session.timeout.ms")
-	half := max((session-n.millis("broker.heartbeat.interval.ms"))/2, session/4)
-	return min(half, n.millis("controller.socket.timeout.ms"))
+	session := n.cfg.Duration("broker.session.timeout.ms")
+	half := max((session-n.cfg.Duration("broker.heartbeat.interval.ms"))/2, session/4)
+	return min(half, n.cfg.Duration("controller.socket.timeout.ms"))
 }

@@ -54,11 +54,11 @@ func (n *Node) wire() {
 		n.loader.AddPublisher(n.authorizer)
 	}
 	snapshots := image.NewSnapshotGenerator(n.env, n.cfg.Long("metadata.log.max.record.bytes.between.snapshots"),
-		n.millis("metadata.log.max.snapshot.interval.ms"), n.createSnapshot)
+		n.cfg.Duration("metadata.log.max.snapshot.interval.ms"), n.createSnapshot)
 	snapshots.Outdates = n.settings.outdatesSnapshot()
 	n.loader.AddPublisher(snapshots)
 	if n.ctrl != nil {
-		ch := n.newChannel("controller-registration", n.millis("controller.quorum.request.timeout.ms"))
+		ch := n.newChannel("controller-registration", n.cfg.Duration("controller.quorum.request.timeout.ms"))
 		incarnation := uuid.Draw(n.env.Rand().Read)
 		n.controllerRegistration = lifecycle.NewControllerRegistration(n.env, ch, n.cfg.NodeID, incarnation, n.controllerEndpoints())
 		n.controllerRegistration.UnstableFeatures = n.cfg.Bool("unstable.feature.versions.enable")
@@ -93,7 +93,7 @@ func (n *Node) wireBroker() {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
 	n.replicas = replica.NewManager(n.env, replicaConfig, n.logs)
-	alterChannel := n.newChannel("alter-partition", n.millis("controller.socket.timeout.ms"))
+	alterChannel := n.newChannel("alter-partition", n.cfg.Duration("controller.socket.timeout.ms"))
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
 	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.replicaDialer()), n.replicas, n.brokerEpoch)
 	n.catchUp.fetchers = fetchers
@@ -108,7 +108,7 @@ func (n *Node) wireBroker() {
 	})
 	n.cleanShutdownEpoch = n.logs.PreviousEpoch() // before loading removes the markers
 	heartbeats := n.heartbeatChannel()
-	forwarding := n.newChannelWith("forwarding", channel.Options{Timeout: n.millis("controller.socket.timeout.ms"), KeepOpen: true})
+	forwarding := n.newChannelWith("forwarding", channel.Options{Timeout: n.cfg.Duration("controller.socket.timeout.ms"), KeepOpen: true})
 	n.mirrors = n.newMirrors(forwarding)
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
@@ -149,7 +149,7 @@ func (n *Node) heartbeatChannel() *channel.Manager {
 	}
 	return n.newChannelWith("heartbeat", channel.Options{
 		ClientID: clientID,
-		Timeout:  n.millis("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(),
+		Timeout:  n.cfg.Duration("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(),
 		OnDisconnect: func() { n.broker.HeartbeatNow() },
 	})
 }
@@ -172,8 +172,4 @@ func (n *Node) createSnapshot(id raft.SnapshotID, lastAppendTime int64) (image.S
 		return nil, err // avoids a non-nil interface around a nil pointer
 	}
 	return w, nil
-}
-
-func (n *Node) millis(key string) time.Duration {
-	return time.Duration(n.cfg.Long(key)) * time.Millisecond
 }

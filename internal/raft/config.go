@@ -87,7 +87,6 @@ func DefaultConfig() Config {
 // ConfigFrom builds the quorum's configuration from a node's settings. directoryID comes from
 // meta.properties in the metadata directory.
 func ConfigFrom(n *config.Node, clusterID string, directoryID uuid.UUID) Config {
-	ms := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
 	c := DefaultConfig()
 	c.NodeID, c.ClusterID, c.DirectoryID, c.MetadataDir = n.NodeID, clusterID, directoryID, n.MetadataLogDir
 	c.Voter = n.HasRole(config.RoleController)
@@ -111,10 +110,10 @@ func ConfigFrom(n *config.Node, clusterID string, directoryID uuid.UUID) Config 
 		c.Listeners = voterset.ControllerEndpoints(n)
 		c.AutoJoin = n.Bool("controller.quorum.auto.join.enable")
 	}
-	c.ElectionTimeout = ms("controller.quorum.election.timeout.ms")
-	c.ElectionBackoffMax = ms("controller.quorum.election.backoff.max.ms")
-	c.FetchTimeout, c.RequestTimeout = ms("controller.quorum.fetch.timeout.ms"), ms("controller.quorum.request.timeout.ms")
-	c.RetryBackoff = ms("controller.quorum.retry.backoff.ms")
+	c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")
+	c.ElectionBackoffMax = n.Duration("controller.quorum.election.backoff.max.ms")
+	c.FetchTimeout, c.RequestTimeout = n.Duration("controller.quorum.fetch.timeout.ms"), n.Duration("controller.quorum.request.timeout.ms")
+	c.RetryBackoff = n.Duration("controller.quorum.retry.backoff.ms")
 	c.EarlyPreVote = n.Bool("ottla.quorum.early.prevote.enable")
 	c.MaxBatchBytes = n.Int("internal.metadata.max.batch.size.in.bytes")
 	c.FetchMaxBytes = n.Int("controller.quorum.fetch.max.bytes")
@@ -123,8 +122,8 @@ func ConfigFrom(n *config.Node, clusterID string, directoryID uuid.UUID) Config 
 	if b := n.Int("internal.metadata.log.segment.bytes"); b > 0 {
 		c.SegmentBytes = int32(b)
 	}
-	c.RetentionBytes, c.Retention = n.Long("metadata.max.retention.bytes"), ms("metadata.max.retention.ms")
-	c.DeleteDelay = ms("internal.metadata.delete.delay.millis")
+	c.RetentionBytes, c.Retention = n.Long("metadata.max.retention.bytes"), n.Duration("metadata.max.retention.ms")
+	c.DeleteDelay = n.Duration("internal.metadata.delete.delay.millis")
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -108,7 +109,7 @@ func (q *Quorum) shortenFetchTimeout(f *followerState, p *protocol.EndQuorumEpoc
 		if backoffMs > 1 {
 			backoffMs = backoffMs/2 + int64(q.env.Rand().IntN(int(backoffMs/2+1)))
 		}
-		wait = time.Duration(backoffMs) * time.Millisecond
+		wait = duration.Millis(backoffMs)
 	}
 	q.logger.Debug("Quorum leader resigned", "leader", p.LeaderId, "epoch", p.LeaderEpoch, "electionBackoff", wait)
 	f.fetchDeadline = q.env.Monotonic() + wait

@@ -1,8 +1,7 @@
 package raft
 
 import (
-	"time"
-
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -74,7 +73,7 @@ func (q *Quorum) onFetchRequest(ev fetchRequest) {
 	}
 	reply.Release()
 	parked := &parkedFetch{request: ev}
-	maxWait := time.Duration(ev.req.MaxWaitMs) * time.Millisecond
+	maxWait := duration.Millis(ev.req.MaxWaitMs)
 	parked.timer = q.queue.After(maxWait, "fetch-expired", func() { q.Handle(fetchExpired{parked}) })
 	q.parkedFetches = append(q.parkedFetches, parked)
 }

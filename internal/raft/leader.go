@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/quorumstate"
@@ -196,7 +197,7 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 	now := q.env.Now().UnixMilli()
 	for _, b := range q.uncommitted {
 		if b.LastOffset >= q.highWatermark && b.LastOffset < hw {
-			q.CommitLatency.Observe(time.Duration(now-b.AppendTime) * time.Millisecond)
+			q.CommitLatency.Observe(duration.Millis(now - b.AppendTime))
 		}
 	}
 	q.highWatermark = hw

@@ -3,6 +3,7 @@ package raft
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/raft/quorumstate"
 )
@@ -63,7 +64,7 @@ func (q *Quorum) randomElectionTimeout() time.Duration {
 	if ms <= 0 {
 		return 0
 	}
-	return time.Duration(ms+q.env.Rand().IntN(ms)) * time.Millisecond
+	return duration.Millis(ms + q.env.Rand().IntN(ms))
 }
 
 // deadline is the time, on the monotonic clock, at which an election timeout expires.

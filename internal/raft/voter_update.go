@@ -3,6 +3,7 @@ package raft
 import (
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
@@ -203,7 +204,7 @@ func (q *Quorum) onUpdateVoterResponse(ev updateVoterResponse) {
 
 func (q *Quorum) sendAddVoter(to destination) {
 	req := protocol.NewAddRaftVoterRequest()
-	req.ClusterId, req.TimeoutMs = &q.cfg.ClusterID, int32(q.cfg.RequestTimeout.Milliseconds())
+	req.ClusterId, req.TimeoutMs = &q.cfg.ClusterID, duration.Int32Millis(q.cfg.RequestTimeout)
 	req.VoterId, req.VoterDirectoryId, req.AckWhenCommitted = q.cfg.NodeID, q.cfg.DirectoryID, false
 	for _, e := range q.cfg.Listeners {
 		req.Listeners = append(req.Listeners, protocol.AddRaftVoterRequestListener{Name: e.Name, Host: e.Host, Port: e.Port})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
@@ -67,7 +68,7 @@ func (e RecordError) Message(o ValidateOptions, partition string) string {
 		return fmt.Sprintf("partition %s is compacted, so every record needs a key", partition)
 	case TimestampOutOfRange:
 		return fmt.Sprintf("record %d: timestamp %d is outside %d to %d; check the producer's clock, or the topic's "+
-			"message.timestamp.before.max.ms and message.timestamp.after.max.ms", e.Index, e.Timestamp, o.Now-o.Before, o.Now+o.After)
+			"message.timestamp.before.max.ms and message.timestamp.after.max.ms", e.Index, e.Timestamp, o.Now-o.Before, duration.AddMillis(o.Now, o.After))
 	case ProducerSetLogAppendTime:
 		return fmt.Sprintf("record %d is marked LogAppendTime, which only a broker may set; send CreateTime", e.Index)
 	}

@@ -8,9 +8,9 @@ package remotestore
 import (
 	"io"
 	"strings"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -74,7 +74,7 @@ func addGCS(o *env.ObjectStoreOptions, r *config.RemoteStorage, fsys env.FS) {
 func addS3(o *env.ObjectStoreOptions, r *config.RemoteStorage, fsys env.FS) {
 	o.Region, o.Endpoint = r.String("storage.s3.region"), r.String("storage.s3.endpoint.url")
 	o.StorageClass, o.PartBytes = r.String("storage.s3.storage.class"), r.Long("storage.s3.multipart.upload.part.size")
-	o.Timeout, o.AttemptTimeout = millis(r.Long("storage.s3.api.call.timeout")), millis(r.Long("storage.s3.api.call.attempt.timeout"))
+	o.Timeout, o.AttemptTimeout = duration.Millis(r.Long("storage.s3.api.call.timeout")), duration.Millis(r.Long("storage.s3.api.call.attempt.timeout"))
 	o.SignPayload, o.SkipTLSVerify = r.Bool("storage.aws.checksum.check.enabled"), !r.Bool("storage.aws.certificate.check.enabled")
 	if key := "storage.s3.path.style.access.enabled"; r.String(key) != "" {
 		o.PathStyle = new(r.Bool(key))
@@ -84,11 +84,6 @@ func addS3(o *env.ObjectStoreOptions, r *config.RemoteStorage, fsys env.FS) {
 	} else if c := credentialsOf(func(key string) string { return r.String("storage." + key) }); c.AccessKeyID != "" {
 		o.Credentials = func() (env.ObjectCredentials, error) { return c, nil }
 	}
-}
-
-func millis(ms int64) time.Duration {
-	const century = 100 * 365 * 24 * time.Hour
-	return time.Duration(min(ms, century.Milliseconds())) * time.Millisecond
 }
 
 // prefixed is the part of a store below a key prefix.

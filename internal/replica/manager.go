@@ -80,7 +80,7 @@ type Config struct {
 
 // FromNode builds a Config from the node's static configuration.
 func FromNode(n *config.Node) Config {
-	ms := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
+	ms := n.Duration
 	return Config{
 		NodeID:                n.NodeID,
 		ReplicaLagMax:         ms("replica.lag.time.max.ms"),
@@ -94,11 +94,11 @@ func FromNode(n *config.Node) Config {
 		StreamBytes:           n.Long("ottla.replica.streaming.max.bytes"),
 		FollowerStreamBytes:   n.Long("ottla.replica.streaming.follower.max.bytes"),
 		CoordinateCompaction:  n.Bool("ottla.compaction.coordination.enable"),
-		CompactionHold:        time.Duration(n.Int("ottla.compaction.hold.ms")) * time.Millisecond,
+		CompactionHold:        n.Duration("ottla.compaction.hold.ms"),
 		Movers:                moverCount(n),
 		RackAware:             n.String("replica.selector.class") == RackAwareSelector,
-		ThrottleWindow:        time.Duration(n.Long("replication.quota.window.size.seconds")) * time.Second,
-		MoveWindow:            time.Duration(n.Long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
+		ThrottleWindow:        n.Duration("replication.quota.window.size.seconds"),
+		MoveWindow:            n.Duration("alter.log.dirs.replication.quota.window.size.seconds"),
 		MoveWindows:           n.Int("alter.log.dirs.replication.quota.window.num"),
 		ThrottleWindows:       n.Int("replication.quota.window.num"),
 		Settings: func(img *image.Image, topic string) config.Topic {

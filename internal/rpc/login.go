@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -97,7 +97,7 @@ func (s *session) sendLoginMessage(step LoginStep, message []byte) error {
 		if r.ErrorCode != 0 {
 			return fmt.Errorf("%w: %s", ErrAuthentication, *cmp.Or(r.ErrorMessage, new("no reason given")))
 		}
-		s.lifetime = time.Duration(min(r.SessionLifetimeMs, math.MaxInt32)) * time.Millisecond
+		s.lifetime = duration.Millis(min(r.SessionLifetimeMs, math.MaxInt32))
 		s.continueLogin(step, r.AuthBytes)
 		return nil
 	})

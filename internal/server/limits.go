@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/limits/admission"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -90,8 +91,8 @@ func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.Connectio
 	}
 	l.Total.Rate, l.PerIP = n.Int("max.connection.creation.rate"), n.Int("max.connections.per.ip")
 	l.Overrides, _ = n.ConnectionOverrides() // config has validated them
-	l.MaxDelay = time.Duration(n.Int("quota.window.size.seconds")) * time.Second
-	l.RateWindow = time.Duration(max(n.Int("quota.window.num")-1, 1)) * l.MaxDelay
+	l.MaxDelay = n.Duration("quota.window.size.seconds")
+	l.RateWindow = duration.Of(max(n.Int("quota.window.num")-1, 1), l.MaxDelay)
 	for _, listener := range n.Listeners {
 		listenerSetting := func(key string, fallback int) int {
 			if text, ok := n.Lookup(config.ListenerKey(listener.Name, key)); ok {
@@ -206,14 +207,14 @@ func (conn *connection) park(x exchange) bool {
 // pollWait returns how many milliseconds a Fetch or ShareFetch may wait, and parks the request if
 // that is longer than shortPoll.
 func (conn *connection) pollWait(lease *admission.Lease, requestedMs int32) int32 {
-	wait := time.Duration(requestedMs) * time.Millisecond
+	wait := duration.Millis(requestedMs)
 	if wait > shortPoll && !lease.Park(waitIsOptional) {
 		wait = shortPoll
 	}
 	if idle := conn.server.opts.IdleTimeout; idle > 0 {
 		wait = min(wait, idle) // a longer wait is useless: the connection would be closed as idle
 	}
-	return int32(wait.Milliseconds())
+	return duration.Int32Millis(wait)
 }
 
 // responseCost estimates the memory that an encoded response holds until it is written.

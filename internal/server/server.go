@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/limits/admission"
@@ -73,7 +74,7 @@ func OptionsFrom(n *config.Node) Options {
 		o.Backlog = n.Int("socket.listen.backlog.size")
 	}
 	if ms := n.Long("connections.max.idle.ms"); ms > 0 {
-		o.IdleTimeout = time.Duration(ms) * time.Millisecond
+		o.IdleTimeout = duration.Millis(ms)
 	}
 	return o
 }

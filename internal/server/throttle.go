@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/limits/quota"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -54,7 +55,7 @@ func (x *call) quotaClient() quota.Client { return quota.ClientOf(x.ctx.Principa
 // with acks=0.
 func (x *call) throttle(resp protocol.Response) {
 	quotas := x.conn.server.opts.Quotas
-	delay := time.Duration(handlerThrottleMs(resp)) * time.Millisecond
+	delay := duration.Millis(handlerThrottleMs(resp))
 	x.chargeProduce()
 	if shareFetch, ok := resp.(*protocol.ShareFetchResponse); ok {
 		delay = quotas.Charge(quota.Fetch, x.quotaClient(), float64(shareFetchBytes(shareFetch)))

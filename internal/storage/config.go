@@ -70,7 +70,7 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 		IndexBytes: t.Int("segment.index.bytes"), IndexInterval: t.Int("index.interval.bytes"),
 		Preallocate: t.Bool("preallocate"), FlushMessages: t.Long("flush.messages"), FlushMs: t.Long("flush.ms"),
 		RetentionBytes: retentionLimit(t, "retention.bytes"), RetentionMs: retentionLimit(t, "retention.ms"),
-		DeleteDelay:     time.Duration(t.Long("file.delete.delay.ms")) * time.Millisecond,
+		DeleteDelay:     t.Duration("file.delete.delay.ms"),
 		MaxMessageBytes: t.Int("max.message.bytes"), MaxRecordBytes: t.Int("max.decompressed.message.bytes"),
 		Before: t.Long("message.timestamp.before.max.ms"), After: t.Long("message.timestamp.after.max.ms"),
 		MinDirtyRatio: t.Double("min.cleanable.dirty.ratio"), DeleteRetentionMs: t.Long("delete.retention.ms"),

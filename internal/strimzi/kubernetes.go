@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 const (
@@ -214,7 +215,7 @@ func (a *API) request(resource string) ([]byte, error) {
 	err = fmt.Errorf("the Kubernetes API responds with status %d; check the API server", resp.StatusCode)
 	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusInternalServerError {
 		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
-		return nil, transientError{err, time.Duration(seconds) * time.Second}
+		return nil, transientError{err, duration.Seconds(int64(seconds))}
 	}
 	return nil, err
 }

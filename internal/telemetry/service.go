@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -118,7 +119,7 @@ func (s *Service) subscribe(id uuid.UUID, client Labels) *protocol.GetTelemetryS
 	x.nextGet, x.nextPush = now+sub.interval, now // clients jitter their first push
 	return &protocol.GetTelemetrySubscriptionsResponse{
 		ClientInstanceId: id, SubscriptionId: x.subscriptionID, RequestedMetrics: sub.metrics, DeltaTemporality: true,
-		PushIntervalMs: int32(sub.interval.Milliseconds()), TelemetryMaxBytes: int32(s.o.MaxBytes),
+		PushIntervalMs: duration.Int32Millis(sub.interval), TelemetryMaxBytes: int32(s.o.MaxBytes),
 		AcceptedCompressionTypes: []int8{int8(record.Zstd), int8(record.LZ4), int8(record.Gzip), int8(record.Snappy)},
 	}
 }

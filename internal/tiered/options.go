@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/remotestore"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
@@ -19,24 +20,19 @@ type options struct {
 	fromLastTiered                bool
 }
 
-func millis(ms int64) time.Duration {
-	const century = 100 * 365 * 24 * time.Hour
-	return time.Duration(min(ms, century.Milliseconds())) * time.Millisecond
-}
-
 // configure applies static and dynamic settings.
 func (m *Manager) configure(n *config.Node) {
 	m.options.Store(&options{
-		interval:           millis(n.Long("remote.log.manager.task.interval.ms")),
-		backoff:            millis(n.Long("remote.log.manager.task.retry.backoff.ms")),
-		maxBackoff:         millis(n.Long("remote.log.manager.task.retry.backoff.max.ms")),
+		interval:           n.Duration("remote.log.manager.task.interval.ms"),
+		backoff:            n.Duration("remote.log.manager.task.retry.backoff.ms"),
+		maxBackoff:         n.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		jitter:             n.Double("remote.log.manager.task.retry.jitter"),
-		fetchWait:          millis(n.Long("remote.fetch.max.wait.ms")),
-		listOffsetsTimeout: millis(n.Long("remote.list.offsets.request.timeout.ms")),
+		fetchWait:          n.Duration("remote.fetch.max.wait.ms"),
+		listOffsetsTimeout: n.Duration("remote.list.offsets.request.timeout.ms"),
 		fromLastTiered:     n.Bool("follower.fetch.last.tiered.offset.enable"),
 	})
 	window := func(num, seconds string) time.Duration {
-		return time.Duration((n.Long(num)-1)*n.Long(seconds)) * time.Second
+		return duration.Seconds((n.Long(num) - 1) * n.Long(seconds))
 	}
 	m.copyQuota.set(n.Long("remote.log.manager.copy.max.bytes.per.second"),
 		window("remote.log.manager.copy.quota.window.num", "remote.log.manager.copy.quota.window.size.seconds"))
@@ -56,8 +52,8 @@ func (m *Manager) readerOptions(n *config.Node) reader.Options {
 		ReadAheadBytes:  min(r.Long("fetch.chunk.cache.prefetch.max.size"), r.Long("fetch.chunk.cache.size")),
 		ChunkCacheBytes: r.Long("fetch.chunk.cache.size"),
 		IndexCacheBytes: min(r.Long("fetch.indexes.cache.size"), n.Long("remote.log.index.file.cache.total.size.bytes")),
-		ChunkTTL:        millis(r.Long("fetch.chunk.cache.retention.ms")),
-		IndexTTL:        millis(n.Long("remote.log.index.file.cache.ttl.ms")),
+		ChunkTTL:        duration.Millis(r.Long("fetch.chunk.cache.retention.ms")),
+		IndexTTL:        n.Duration("remote.log.index.file.cache.ttl.ms"),
 		Concurrency:     n.Int("remote.log.reader.threads"),
 		MaxPending:      n.Int("remote.log.reader.max.pending.tasks"),
 		OnDamage:        func(err error) { m.storeDelayed(env.ObjectGet, err) },

@@ -3,6 +3,8 @@ package tiered
 import (
 	"sync"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // quota is a token bucket of bytes that may be overdrawn (KIP-956). Any goroutine may use it.
@@ -26,5 +28,5 @@ func (q *quota) charge(now time.Duration, bytes int64) time.Duration {
 	defer q.mu.Unlock()
 	q.debt = max(q.debt-q.rate*max(now-q.at, 0).Seconds(), 0) + float64(bytes)
 	q.at = max(q.at, now)
-	return time.Duration(min(max(q.debt-q.burst, 0)/q.rate, time.Hour.Seconds()) * float64(time.Second))
+	return duration.Scale(time.Second, min(max(q.debt-q.burst, 0)/q.rate, time.Hour.Seconds()))
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
@@ -77,7 +78,7 @@ func (t *task) stop() {
 func (m *Manager) backoff(failures int) time.Duration {
 	o := m.options.Load()
 	delay := min(math.Ldexp(float64(o.backoff), failures), float64(o.maxBackoff))
-	return time.Duration(delay * (1 + o.jitter*float64(m.env.Rand().IntN(201)-100)/100))
+	return duration.Scale(time.Nanosecond, delay*(1+o.jitter*float64(m.env.Rand().IntN(201)-100)/100))
 }
 
 // pool bounds how many jobs run at once. The Manager's queue owns it.

@@ -3,12 +3,14 @@
 //
 //	go run ./test/headers e79b6164
 //
-// rules.go has the rules. Lines that have only moved, and generated files, are exempt. Add new files
-// to git first.
+// rules.go has the rules. durations.go adds one against conversions that can wrap around, which applies
+// to the lines since its own commit. Lines that have only moved, and generated files, are exempt. Add
+// new files to git first.
 package main
 
 import (
 	"fmt"
+	"go/ast"
 	"go/parser"
 	"go/token"
 	"log"
@@ -26,28 +28,36 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: headers COMMIT")
 	}
-	git := exec.Command("git", "diff", "--unified=0", "--no-color", "--no-ext-diff", "--no-prefix", os.Args[1], "--", "*.go")
+	count := check(os.Args[1], findings)
+	count += check(durationsSince, rawDurations, withoutTests...)
+	os.Exit(min(count, 1))
+}
+
+// check prints what a rule finds on the lines that were added since a commit, and returns how many
+// findings there are. excluded are git's pathspecs of the files to leave out.
+func check(commit string, rule func(*ast.File) []finding, excluded ...string) (count int) {
+	args := []string{"diff", "--unified=0", "--no-color", "--no-ext-diff", "--no-prefix", commit, "--", "*.go"}
+	git := exec.Command("git", append(args, excluded...)...)
 	git.Stderr = os.Stderr
 	diff, err := git.Output()
 	if err != nil {
 		log.Fatal("git diff: ", err)
 	}
 	added := addedLines(string(diff))
-	code := 0
 	for _, name := range slices.Sorted(maps.Keys(added)) {
 		positions := token.NewFileSet()
 		file, err := parser.ParseFile(positions, name, nil, parser.ParseComments)
 		if err != nil {
 			log.Fatal(err)
 		}
-		for _, f := range findings(file) {
+		for _, f := range rule(file) {
 			if at := positions.Position(f.pos); slices.Contains(added[name], at.Line) {
 				fmt.Printf("%s: %s\n", at, f.text)
-				code = 1
+				count++
 			}
 		}
 	}
-	os.Exit(code)
+	return count
 }
 
 var hunkStart = regexp.MustCompile(`^@@ \S+ \+(\d+)`)

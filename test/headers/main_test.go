@@ -38,6 +38,30 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+func TestRawDurations(t *testing.T) {
+	for expression, want := range map[string]int{
+		"time.Duration(ms) * time.Millisecond":               1,
+		"now + time.Minute*time.Duration(n.Long(key))":       1,
+		"time.Duration(bytes / rate * float64(time.Second))": 1,
+		"int32(timeout.Milliseconds())":                      1,
+		"duration.Millis(ms)":                                0,
+		"5 * time.Second":                                    0,
+		"retries * time.Second":                              0,
+		"time.Duration(5) * time.Second":                     0,
+		"time.Duration(at.Load())":                           0,
+		"total / time.Duration(count)":                       0,
+		"int64(timeout.Milliseconds())":                      0,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; var _ = "+expression, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(rawDurations(file)); got != want {
+			t.Errorf("%s: %d findings, want %d", expression, got, want)
+		}
+	}
+}
+
 func TestMovedLinesAreNotNew(t *testing.T) {
 	const diff = "--- a.go\n+++ a.go\n@@ -3,0 +4,3 @@\n+one\n+\tmoved\n+two\n--- b.go\n+++ b.go\n@@ -9 +9 @@\n-moved\n+three\n"
 	if got, want := fmt.Sprint(addedLines(diff)), "map[a.go:[4 6] b.go:[9]]"; got != want {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -45,7 +46,7 @@ func (r *reader) fetch(req *protocol.FetchRequest, respond func(response)) {
 		return
 	}
 	r.eachPartition(req, func(p *partition, _ int64) { p.parked = append(p.parked, f) })
-	wait := min(time.Duration(req.MaxWaitMs)*time.Millisecond, longestWait)
+	wait := min(duration.Millis(req.MaxWaitMs), longestWait)
 	f.timer = r.archive.Task.Queue.After(wait, "fetch timeout", func() { r.respond(f) })
 }
 

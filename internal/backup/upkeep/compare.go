@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/logging/plural"
@@ -327,7 +328,7 @@ func (c *comparison) fetch(tail source.Tail) ([]byte, error) {
 		}
 		switch d := source.FetchedPartitions(fetched).Of(c.metadata, name); {
 		case d == nil:
-			c.Task.Sleep(time.Duration(fetched.ThrottleTimeMs) * time.Millisecond)
+			c.Task.Sleep(duration.Millis(fetched.ThrottleTimeMs))
 		case d.ErrorCode != kerr.None:
 			return nil, fmt.Errorf("broker %s responds with %s at offset %d; run the command again", addr, kerr.Name(d.ErrorCode), offset)
 		default:

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -115,7 +116,7 @@ func (h *Host) CreateInternalTopic(name string) { h.autoCreator.Create(nil, name
 // CreateTopics creates topics on behalf of a client, or of the broker if ctx is nil. It is not an
 // error if a topic already exists.
 func (h *Host) CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
-	req := &protocol.CreateTopicsRequest{Topics: slices.Clone(topics), TimeoutMs: int32(h.requestTimeout.Milliseconds())}
+	req := &protocol.CreateTopicsRequest{Topics: slices.Clone(topics), TimeoutMs: duration.Int32Millis(h.requestTimeout)}
 	h.controller.Send(ctx, req, createTopicsVersion, func(resp protocol.Response, err error) {
 		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
 			for _, t := range r.Topics {

@@ -80,7 +80,7 @@ func (h *Host) Bind(d Deps) {
 	h.env, h.cfg, h.id, h.image = d.Env, d.Config, d.Config.NodeID, d.Image
 	h.replicas, h.groups, h.controller, h.autoCreator = d.Replicas, d.Groups, d.Controller, d.AutoCreator
 	h.writeTxnMarkers, h.producerBudget = d.WriteTxnMarkers, d.ProducerBudget
-	h.requestTimeout = time.Duration(h.cfg.Long("request.timeout.ms")) * time.Millisecond
+	h.requestTimeout = h.cfg.Duration("request.timeout.ms")
 	h.peers = peers{dialer: d.PeerDialer, clients: make(map[peerKey]*rpc.Client), concurrent: make(map[int32]bool)}
 	h.producerIDs = producerIDs{env: d.Env, controller: d.Controller, brokerID: h.id, brokerEpoch: d.BrokerEpoch}
 

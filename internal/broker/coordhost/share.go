@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -89,7 +90,7 @@ func (h *Host) ProduceDeadLetters(topic string, sourcePartition int32, batch rec
 	partition := sourcePartition % max(h.PartitionCount(topic), 1)
 	leader, _ := h.Leader(topic, partition)
 	h.Send(leader, &protocol.ProduceRequest{
-		Acks: replica.AcksAll, TimeoutMs: int32(h.requestTimeout.Milliseconds()),
+		Acks: replica.AcksAll, TimeoutMs: duration.Int32Millis(h.requestTimeout),
 		TopicData: []protocol.ProduceRequestTopicProduceData{{
 			Name: topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: partition, Records: batch}},
 		}},

@@ -163,10 +163,10 @@ func New(o Options) *Manager {
 
 		failedDirsAcked:     map[uuid.UUID]bool{},
 		features:            metadata.Supported(o.Config.Bool("unstable.feature.versions.enable")),
-		heartbeatInterval:   millis(o.Config, "broker.heartbeat.interval.ms"),
-		sessionTimeout:      millis(o.Config, "broker.session.timeout.ms"),
-		registrationTimeout: millis(o.Config, "initial.broker.registration.timeout.ms"),
-		dirFailureTimeout:   millis(o.Config, "log.dir.failure.timeout.ms"),
+		heartbeatInterval:   o.Config.Duration("broker.heartbeat.interval.ms"),
+		sessionTimeout:      o.Config.Duration("broker.session.timeout.ms"),
+		registrationTimeout: o.Config.Duration("initial.broker.registration.timeout.ms"),
+		dirFailureTimeout:   o.Config.Duration("log.dir.failure.timeout.ms"),
 	}
 	l.cordoningSupported = func() bool { return o.Image().Features.MetadataVersion().CordonedLogDirs() }
 	l.registeredIncarnation = func() uuid.UUID {
@@ -186,10 +186,6 @@ func New(o Options) *Manager {
 	l.epoch.Store(-1)
 	l.warnOfRareHeartbeats()
 	return l
-}
-
-func millis(c *config.Node, key string) time.Duration {
-	return time.Duration(c.Long(key)) * time.Millisecond
 }
 
 // metadataOffset returns the offset of the last metadata record that the node has loaded.

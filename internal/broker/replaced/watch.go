@@ -81,8 +81,8 @@ type Watch struct {
 func New(o Options) *Watch {
 	return &Watch{
 		Options: o, queue: o.Env.NewQueue("leadership-check"), superseded: map[partitionID]evidence{},
-		sessionTimeout: time.Duration(o.Config.Long("broker.session.timeout.ms")) * time.Millisecond,
-		noOpInterval:   time.Duration(o.Config.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
+		sessionTimeout: o.Config.Duration("broker.session.timeout.ms"),
+		noOpInterval:   o.Config.Duration("metadata.max.idle.interval.ms"),
 	}
 }
 

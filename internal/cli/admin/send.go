@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // link is a franz-go client for one address. The library connects, logs in, chooses versions and pipelines.
@@ -155,7 +157,7 @@ func (a *Client) watch(ctx context.Context, address string, l *link, req *tracke
 // serverWait is how long a request allows the node to wait.
 func serverWait(req kmsg.Request) time.Duration {
 	if r, ok := req.(kmsg.TimeoutRequest); ok {
-		return time.Duration(r.Timeout()) * time.Millisecond
+		return duration.Millis(r.Timeout())
 	}
 	return 0
 }

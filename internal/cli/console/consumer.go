@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/dump"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 const formatterPackage = "org.apache.kafka.tools.consumer."
@@ -182,7 +183,7 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 	if ms, err := limit(cmd, "timeout-ms"); err != nil {
 		return nil, err
 	} else if job.timeout = math.MaxInt64; ms >= 0 {
-		job.timeout = time.Duration(ms) * time.Millisecond
+		job.timeout = duration.Millis(ms)
 	}
 	job.skipErrors = command.Given(cmd, "skip-message-on-error")
 	job.print, err = recordPrinter(s, cmd)

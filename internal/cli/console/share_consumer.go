@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // NewConsoleShareConsumer makes the command console-share-consumer, which stands in for
@@ -81,7 +81,7 @@ func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
 	j.print, errs[3] = recordPrinter(s, cmd)
 	timeoutMs, errs[4] = limit(cmd, "timeout-ms")
 	if timeoutMs >= 0 {
-		j.timeout = time.Duration(timeoutMs) * time.Millisecond
+		j.timeout = duration.Millis(timeoutMs)
 	}
 	return j, cmp.Or(errs[:]...)
 }

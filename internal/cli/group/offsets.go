@@ -38,8 +38,6 @@ func resetFlags(cmd *cobra.Command, kind string) {
 	f.Bool("export", false, "print the new offsets as CSV")
 }
 
-func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
-
 func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error {
 	if command.Given(cmd, "dry-run") && command.Given(cmd, "execute") {
 		return command.Usage("--execute cannot be combined with --dry-run")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // The group types that have a tool of their own besides consumer-groups.
@@ -73,7 +74,7 @@ func (t *groupTool) connect(s *command.Streams, action func(context.Context, *gr
 			return err
 		}
 		if command.Given(t.cmd, "timeout") || t.Props["default.api.timeout.ms"] == "" {
-			t.Timeout = millis(min(ms, math.MaxInt32))
+			t.Timeout = duration.Millis(min(ms, math.MaxInt32))
 		}
 	}
 	if s.JSON != nil && command.Given(t.cmd, "describe") {

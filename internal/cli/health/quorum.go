@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/raft"
@@ -201,7 +202,7 @@ func ledQuorum(p kmsg.DescribeQuorumResponseTopicPartition) *diagnosis.Quorum {
 	}
 	for _, v := range p.CurrentVoters {
 		voter := diagnosis.Voter{ID: v.ReplicaID}
-		silence := time.Duration(nowMs-v.LastFetchTimestamp) * time.Millisecond
+		silence := duration.Millis(nowMs - v.LastFetchTimestamp)
 		switch {
 		case v.ReplicaID == q.Leader:
 		case v.LastFetchTimestamp < 0:

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/limits/budget"
@@ -42,7 +43,7 @@ func (c *checker) checkClientState(partitions map[string][]kmsg.MetadataResponse
 		usage.Configured[k] = cfg.Long(k.Setting())
 	}
 	fsys := real.New(real.Options{}).FS()
-	oldestProducer := time.Now().Add(-time.Duration(cfg.Int("producer.id.expiration.ms")) * time.Millisecond)
+	oldestProducer := time.Now().Add(-duration.Millis(cfg.Int("producer.id.expiration.ms")))
 	var followed []budget.Partition
 	for tp, dir := range logsIn(fsys, c.cfg.LogDirs) {
 		usage.Used[budget.Producers] += producerBytes(fsys, dir, oldestProducer)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	durations "github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
@@ -102,7 +103,7 @@ func (r *run) print(m mirrorapi.Mirror) error {
 		fmt.Fprintln(r.Out, "ACLs:      not copied")
 	}
 	if m.LocalRetentionMs > 0 {
-		fmt.Fprintf(r.Out, "Tiering:   local retention %v\n", time.Duration(m.LocalRetentionMs)*time.Millisecond)
+		fmt.Fprintf(r.Out, "Tiering:   local retention %v\n", durations.Millis(m.LocalRetentionMs))
 	}
 	for _, problem := range m.Problems {
 		fmt.Fprintf(r.Out, "Problem:   %s\n", command.Printable(problem))
@@ -149,5 +150,5 @@ func duration(ms int64) string {
 	if ms < 0 {
 		return "-"
 	}
-	return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
+	return (durations.Millis(ms)).Round(100 * time.Millisecond).String()
 }

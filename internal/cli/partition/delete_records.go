@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -116,7 +115,7 @@ func deleteBefore(ctx context.Context, a *admin.Client, offsets map[storage.Topi
 	}
 	maps.Copy(results, admin.Each(ctx, a.Leaders(), admin.SortedPartitions(offsets), func(n admin.Node, partitions []storage.TopicPartition, out admin.Offsets) error {
 		req := kmsg.NewPtrDeleteRecordsRequest()
-		req.TimeoutMillis = int32(min(a.Timeout/2, math.MaxInt32*time.Millisecond).Milliseconds()) // so that the leader's response arrives in time
+		req.TimeoutMillis = duration.Int32Millis(a.Timeout / 2) // so that the leader's response arrives in time
 		for _, tp := range partitions {
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != tp.Topic {
 				req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: tp.Topic})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -151,7 +152,7 @@ type partitionResults = admin.Results[storage.TopicPartition, admin.Done]
 // requestElections sends one request. Partitions that are nil are all of the cluster.
 func requestElections(ctx context.Context, a *admin.Client, kind string, partitions []storage.TopicPartition, out partitionResults) error {
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis = int32(a.Timeout.Milliseconds())
+	req.TimeoutMillis = duration.Int32Millis(a.Timeout)
 	if kind == "UNCLEAN" {
 		req.ElectionType = 1
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -107,7 +108,7 @@ func (t *reassignment) alterAssignments(ctx context.Context, changes assignment,
 	route := admin.ToAny[storage.TopicPartition](t.Client, admin.PartitionsPerRequest)
 	results := admin.Each(ctx, route, admin.SortedPartitions(changes), func(n admin.Node, partitions []storage.TopicPartition, out partitionResults) error {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		req.TimeoutMillis = int32(t.Timeout.Milliseconds())
+		req.TimeoutMillis = duration.Int32Millis(t.Timeout)
 		req.AllowReplicationFactorChange = !command.Given(t.cmd, "disallow-replication-factor-change")
 		for _, tp := range partitions {
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != tp.Topic {
@@ -150,7 +151,7 @@ func (t *reassignment) move(ctx context.Context, dirs map[replicaOf]string) erro
 	pending := slices.SortedFunc(maps.Keys(dirs), replicaOf.compare)
 	route := admin.ToNodes(t.Client, func(r replicaOf) int32 { return r.broker })
 	results := admin.Results[replicaOf, admin.Done]{}
-	deadline := time.Now().Add(time.Duration(timeoutMs) * time.Millisecond)
+	deadline := time.Now().Add(duration.Millis(timeoutMs))
 	for tries := 0; ; tries++ {
 		maps.Copy(results, admin.Singly(ctx, route, pending, func(n admin.Node, r replicaOf) (admin.Done, error) {
 			return admin.Done{}, moveOne(ctx, n, r, dirs[r])

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // NewConsumer makes the command consumer-perf-test.
@@ -123,8 +124,8 @@ func (c *consumerRun) options() []kgo.Opt {
 }
 
 func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
-	total, timeout := c.flag("num-records")+c.flag("messages"), time.Duration(c.flag("timeout"))*time.Millisecond
-	interval := time.Duration(c.flag("reporting-interval")) * time.Millisecond
+	total, timeout := c.flag("num-records")+c.flag("messages"), duration.Millis(c.flag("timeout"))
+	interval := duration.Millis(c.flag("reporting-interval"))
 	now := progress{at: c.began}
 	reported := now
 	for last := c.began; now.records < total && ctx.Err() == nil && now.at.Sub(last) < timeout; {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // NewProducer makes the command producer-perf-test.
@@ -108,7 +109,7 @@ func (p *producerRun) options() []kgo.Opt {
 	opts := append(admin.BatchLimit(batchBytes),
 		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.UnknownTopicRetries(20), kgo.MaxBufferedRecords(1<<18))
 	if id := cmp.Or(command.Text(p.cmd, "transactional-id"), p.String("transactional.id")); id != "" || command.Given(p.cmd, "transaction-duration-ms") {
-		p.transaction = time.Duration(p.flag("transaction-duration-ms")) * time.Millisecond
+		p.transaction = duration.Millis(p.flag("transaction-duration-ms"))
 		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.Millis("transaction.timeout.ms")))
 	} else {
 		p.Ignore("transaction.timeout.ms", "the producer has no transactional id")
@@ -171,7 +172,7 @@ func (p *producerRun) commit(ctx context.Context) error {
 func pace(ctx context.Context, began time.Time, sent int64, rate float64) {
 	if rate == 0 {
 		<-ctx.Done()
-	} else if ahead := time.Duration(float64(sent)/rate*float64(time.Second)) - time.Since(began); ahead > time.Millisecond {
+	} else if ahead := duration.Scale(time.Second, float64(sent)/rate) - time.Since(began); ahead > time.Millisecond {
 		select {
 		case <-ctx.Done():
 		case <-time.After(ahead):

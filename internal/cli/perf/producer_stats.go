@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // tally sums up acknowledged records.
@@ -59,7 +61,7 @@ func newProducerStats(out io.Writer, s *settings) *producerStats {
 		fmt.Fprintf(out, "Warmup first %d records. Steady state results will print after the complete test summary.\n", n)
 	}
 	return &producerStats{
-		out: out, interval: time.Duration(s.flag("reporting-interval")) * time.Millisecond, warmup: s.flag("warmup-records"),
+		out: out, interval: duration.Millis(s.flag("reporting-interval")), warmup: s.flag("warmup-records"),
 		window: newTally(time.Now()), total: newTally(time.Now()),
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
@@ -132,7 +133,7 @@ func (c *Address) addVoter(ctx context.Context, v voterset.Voter) error {
 	}
 	defer a.Close()
 	req := kmsg.NewPtrAddRaftVoterRequest()
-	req.TimeoutMillis = int32(a.Timeout.Milliseconds())
+	req.TimeoutMillis = duration.Int32Millis(a.Timeout)
 	req.VoterID, req.VoterDirectoryID = v.Key.ID, v.Key.DirectoryID
 	for _, e := range v.Endpoints {
 		l := kmsg.NewAddRaftVoterRequestListener()

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/logging/logattr"
@@ -137,7 +138,7 @@ func awaitBrokers(s *command.Streams, cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(cmd.Context(), time.Duration(seconds)*time.Second)
+	ctx, cancel := context.WithTimeout(cmd.Context(), duration.Seconds(seconds))
 	defer cancel()
 	for {
 		ids, err := client.BrokerIDs(ctx)

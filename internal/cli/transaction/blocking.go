@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -57,6 +58,6 @@ func (p producer) transactionText(d kadm.DescribedTransaction, err error) string
 		return "No coordinator lists it to this user: see ottla transactions find-hanging."
 	default:
 		return fmt.Sprintf("Its transactional id is %q: state %s, started %v ago, timeout %v.", d.TxnID, d.State,
-			time.Since(time.UnixMilli(d.StartTimestamp)).Round(time.Second), time.Duration(d.TimeoutMillis)*time.Millisecond)
+			time.Since(time.UnixMilli(d.StartTimestamp)).Round(time.Second), duration.Millis(d.TimeoutMillis))
 	}
 }

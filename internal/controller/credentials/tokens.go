@@ -5,11 +5,11 @@ import (
 	"crypto/sha512"
 	"iter"
 	"log/slog"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -23,8 +23,8 @@ const userType = "User"
 // TokenConfig holds the node's settings for delegation tokens.
 type TokenConfig struct {
 	Secret        string        // delegation.token.secret.key; tokens are disabled without it
-	MaxLifetime   time.Duration // delegation.token.max.lifetime.ms
-	RenewPeriod   time.Duration // delegation.token.expiry.time.ms
+	MaxLifetimeMs int64         // delegation.token.max.lifetime.ms
+	RenewPeriodMs int64         // delegation.token.expiry.time.ms
 	CheckInterval time.Duration // delegation.token.expiry.check.interval.ms
 }
 
@@ -84,7 +84,7 @@ func (t *Tokens) Create(req *protocol.CreateDelegationTokenRequest, owner, reque
 	if err := t.checkEnabled(version); err != nil {
 		return nil, err
 	}
-	lifetime := t.config.MaxLifetime.Milliseconds()
+	lifetime := t.config.MaxLifetimeMs
 	if req.MaxLifetimeMs > 0 {
 		lifetime = min(lifetime, req.MaxLifetimeMs)
 	}
@@ -102,8 +102,8 @@ func (t *Tokens) Create(req *protocol.CreateDelegationTokenRequest, owner, reque
 	}
 	now := t.nowMillis()
 	r.TokenId = t.newID().String()
-	r.IssueTimestamp, r.MaxTimestamp = now, saturatingAdd(now, lifetime)
-	r.ExpirationTimestamp = min(r.MaxTimestamp, saturatingAdd(now, t.config.RenewPeriod.Milliseconds()))
+	r.IssueTimestamp, r.MaxTimestamp = now, duration.AddMillis(now, lifetime)
+	r.ExpirationTimestamp = min(r.MaxTimestamp, duration.AddMillis(now, t.config.RenewPeriodMs))
 	t.logger.Info("Created delegation token", "tokenId", r.TokenId, "owner", owner, "principal", requester)
 	return r, nil
 }
@@ -125,11 +125,11 @@ func (t *Tokens) Renew(req *protocol.RenewDelegationTokenRequest, principal stri
 	if err := checkRenewer(r, principal); err != nil {
 		return operation.Result[int64]{}, err
 	}
-	period := t.config.RenewPeriod.Milliseconds()
+	period := t.config.RenewPeriodMs
 	if req.RenewPeriodMs > 0 {
 		period = min(period, req.RenewPeriodMs)
 	}
-	expiry := min(r.MaxTimestamp, saturatingAdd(now, period))
+	expiry := min(r.MaxTimestamp, duration.AddMillis(now, period))
 	t.logger.Debug("Renewed delegation token", "tokenId", r.TokenId, "owner", r.Owner, "principal", principal)
 	return operation.Atomic(expiry, withExpiry(r, expiry)), nil
 }
@@ -156,7 +156,7 @@ func (t *Tokens) Expire(req *protocol.ExpireDelegationTokenRequest, principal st
 	case isExpired(r, now):
 		return operation.Result[int64]{}, operation.Reject(kerr.DelegationTokenExpired)
 	}
-	expiry := min(r.MaxTimestamp, saturatingAdd(now, req.ExpiryTimePeriodMs))
+	expiry := min(r.MaxTimestamp, duration.AddMillis(now, req.ExpiryTimePeriodMs))
 	t.logger.Info("Changed the expiry of a delegation token",
 		"tokenId", r.TokenId, "owner", r.Owner, "expiry", time.UnixMilli(expiry).UTC(), "principal", principal)
 	return operation.Atomic(expiry, withExpiry(r, expiry)), nil
@@ -221,11 +221,4 @@ func removalRecord(id string) metadata.Versioned {
 	r := metadata.NewRemoveDelegationTokenRecord()
 	r.TokenId = id
 	return metadata.Versioned{Record: r}
-}
-
-func saturatingAdd(timestamp, millis int64) int64 {
-	if timestamp > math.MaxInt64-millis {
-		return math.MaxInt64
-	}
-	return timestamp + millis
 }

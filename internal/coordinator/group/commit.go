@@ -5,6 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -54,7 +55,7 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 	now := s.nowMs()
 	expireTimeMs := int64(-1)
 	if r.retentionMs != -1 {
-		expireTimeMs = now + r.retentionMs
+		expireTimeMs = duration.AddMillis(now, r.retentionMs)
 	}
 	var records []coordinator.Record
 	for i := range r.topics {

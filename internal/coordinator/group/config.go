@@ -39,12 +39,12 @@ func NewConfig(n *config.Node) Config {
 		InitialRebalanceDelayMs: int32(n.Int("group.initial.rebalance.delay.ms")),
 		MaxSize:                 int32(n.Int("group.max.size")),
 		OffsetMetadataMaxBytes:  n.Int("offset.metadata.max.bytes"),
-		OffsetsRetention:        time.Duration(n.Long("offsets.retention.minutes")) * time.Minute,
-		RetentionCheckInterval:  time.Duration(n.Long("offsets.retention.check.interval.ms")) * time.Millisecond,
-		CommitTimeout:           time.Duration(n.Long("offsets.commit.timeout.ms")) * time.Millisecond,
+		OffsetsRetention:        n.Duration("offsets.retention.minutes"),
+		RetentionCheckInterval:  n.Duration("offsets.retention.check.interval.ms"),
+		CommitTimeout:           n.Duration("offsets.commit.timeout.ms"),
 		LoadBufferSize:          n.Int("offsets.load.buffer.size"),
 		Compression:             record.Compression(n.Int("offsets.topic.compression.codec")),
-		AppendLinger:            time.Duration(n.Long("group.coordinator.append.linger.ms")) * time.Millisecond,
+		AppendLinger:            n.Duration("group.coordinator.append.linger.ms"),
 		Protocols:               n.List("group.coordinator.rebalance.protocols"),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -134,7 +135,7 @@ func (s *shard) unloadClassic(g *classicGroup, err *kerr.Error) {
 	}
 }
 
-func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
+func ms(n int32) time.Duration { return duration.Millis(n) }
 
 func joinError(memberID string, e *kerr.Error) *protocol.JoinGroupResponse {
 	resp := protocol.NewJoinGroupResponse()

@@ -25,20 +25,19 @@ type Config struct {
 
 // NewConfig reads the settings of a node.
 func NewConfig(n *config.Node) Config {
-	millis := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
 	return Config{
 		NodeID: n.NodeID,
 		Runtime: coordinator.Config{
 			Name: "ShareCoordinator", Topic: StateTopic,
 			SkipsDamage:    true, // older state delivers records again
-			CommitTimeout:  millis("share.coordinator.write.timeout.ms"),
-			AppendLinger:   millis("share.coordinator.append.linger.ms"),
+			CommitTimeout:  n.Duration("share.coordinator.write.timeout.ms"),
+			AppendLinger:   n.Duration("share.coordinator.append.linger.ms"),
 			LoadBufferSize: n.Int("share.coordinator.load.buffer.size"),
 			Compression:    record.Compression(n.Int("share.coordinator.state.topic.compression.codec")),
 		},
 		UpdatesPerSnapshot: n.Int("share.coordinator.snapshot.update.records.per.snapshot"),
-		PruneInterval:      millis("share.coordinator.state.topic.prune.interval.ms"),
-		SnapshotInterval:   millis("share.coordinator.cold.partition.snapshot.interval.ms"),
+		PruneInterval:      n.Duration("share.coordinator.state.topic.prune.interval.ms"),
+		SnapshotInterval:   n.Duration("share.coordinator.cold.partition.snapshot.interval.ms"),
 	}
 }
 

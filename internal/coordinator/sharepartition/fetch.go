@@ -3,9 +3,9 @@ package sharepartition
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -51,7 +51,7 @@ func (x *exchange) startFetch(s *session) {
 		f.finish()
 	}
 	if !f.finished {
-		f.timer = l.queue.After(time.Duration(max(req.MaxWaitMs, 0))*time.Millisecond, "share fetch wait", func() {
+		f.timer = l.queue.After(duration.Millis(max(req.MaxWaitMs, 0)), "share fetch wait", func() {
 			f.minBytes = 0
 			f.try()
 			f.finish()

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -169,7 +169,7 @@ func (x *exchange) run(l *lane) {
 
 // afterMaxWait delays a refusal, which keeps clients from spinning.
 func (x *exchange) afterMaxWait(fn func()) {
-	x.lane.queue.After(time.Duration(max(x.req.MaxWaitMs, 0))*time.Millisecond, "share session limit", fn)
+	x.lane.queue.After(duration.Millis(max(x.req.MaxWaitMs, 0)), "share session limit", fn)
 }
 
 // retryOpening serves a request that found the broker at its limit of sessions, if one has ended since. A new

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 )
@@ -134,7 +135,7 @@ func (p *partition) dropIfUnused() {
 
 // newLock returns the deadline of a lock that starts now.
 func (p *partition) newLock() time.Duration {
-	deadline := p.lane.env.Monotonic() + time.Duration(p.number(lockDuration))*time.Millisecond
+	deadline := p.lane.env.Monotonic() + duration.Millis(p.number(lockDuration))
 	p.expireAt(deadline)
 	return deadline
 }

@@ -33,17 +33,16 @@ type Config struct {
 
 // NewConfig reads the settings of a node.
 func NewConfig(n *config.Node) Config {
-	millis := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
 	return Config{
 		NodeID:         n.NodeID,
 		MaxTimeoutMs:   int32(n.Int("transaction.max.timeout.ms")),
-		IDExpiration:   millis("transactional.id.expiration.ms"),
-		AbortInterval:  millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-		ExpiryInterval: millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
-		CommitTimeout:  millis("request.timeout.ms"),
+		IDExpiration:   n.Duration("transactional.id.expiration.ms"),
+		AbortInterval:  n.Duration("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+		ExpiryInterval: n.Duration("transaction.remove.expired.transaction.cleanup.interval.ms"),
+		CommitTimeout:  n.Duration("request.timeout.ms"),
 		LoadBufferSize: n.Int("transaction.state.log.load.buffer.size"),
-		MarkerWait:     millis("add.partitions.to.txn.retry.backoff.ms"),
-		RetryTimeout:   min(millis("add.partitions.to.txn.retry.backoff.max.ms"), millis("request.timeout.ms")),
+		MarkerWait:     n.Duration("add.partitions.to.txn.retry.backoff.ms"),
+		RetryTimeout:   min(n.Duration("add.partitions.to.txn.retry.backoff.max.ms"), n.Duration("request.timeout.ms")),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -153,7 +154,7 @@ func (p *pacer) reserve(now time.Time, bytes int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	wait := max(p.busyUntil.Sub(now), 0)
-	p.busyUntil = now.Add(wait + time.Duration(float64(bytes)/float64(p.bytesPerSecond)*float64(time.Second)))
+	p.busyUntil = now.Add(wait + duration.Scale(time.Second, float64(bytes)/float64(p.bytesPerSecond)))
 	return wait
 }
 

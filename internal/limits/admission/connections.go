@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -262,7 +263,7 @@ func (b *bucket) take(now time.Duration, perSecond int, window, maxDelay time.Du
 	rate := float64(perSecond)
 	b.level = min(max(b.level-max(now-b.at, 0).Seconds()*rate, 0)+1, rate*(window+maxDelay).Seconds())
 	b.at = now
-	return max(time.Duration(b.level/rate*float64(time.Second))-window, 0)
+	return max(duration.Scale(time.Second, b.level/rate)-window, 0)
 }
 
 var epoch = time.Now()

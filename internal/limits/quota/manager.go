@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/structures/striped"
 )
 
@@ -60,17 +61,17 @@ type bucket struct {
 // NewManager returns a Manager without quotas. now is a monotonic clock.
 func NewManager(n *config.Node, now func() time.Duration) *Manager {
 	m := &Manager{now: now}
-	window := time.Duration(n.Int("quota.window.size.seconds")) * time.Second
+	window := n.Duration("quota.window.size.seconds")
 	for kind := range m.meters {
 		x := &m.meters[kind]
-		x.burst, x.maxDelay = time.Duration(max(n.Int("quota.window.num")-1, 1))*window, maxThrottle
+		x.burst, x.maxDelay = duration.Of(max(n.Int("quota.window.num")-1, 1), window), maxThrottle
 		x.buckets = map[Client]*bucket{}
 	}
 	m.meters[RequestTime].maxDelay, m.meters[Connections].maxDelay = window, window
 	for _, kind := range []Kind{Produce, Fetch} {
 		m.meters[kind].period = periodBursts * m.meters[kind].burst
 	}
-	m.meters[Mutations].burst = time.Duration(n.Int("controller.quota.window.num")*n.Int("controller.quota.window.size.seconds")) * time.Second
+	m.meters[Mutations].burst = duration.Seconds(n.Int("controller.quota.window.num") * n.Int("controller.quota.window.size.seconds"))
 	return m
 }
 
@@ -173,7 +174,7 @@ func (x *meter) fill(b *bucket, amount float64, force bool) time.Duration {
 		b.level = min(b.level+amount, 2*capacity+rate*x.maxDelay.Seconds())
 		b.used += amount
 	}
-	return time.Duration(math.Ceil(1000*min(max(excess, 0)/rate, x.maxDelay.Seconds()))) * time.Millisecond
+	return duration.Millis(int64(math.Ceil(1000 * min(max(excess, 0)/rate, x.maxDelay.Seconds()))))
 }
 
 // bucket returns a group's bucket as of now. mu is held.

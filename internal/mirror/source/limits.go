@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -19,7 +20,7 @@ const (
 )
 
 func throttleTime(ms int64) time.Duration {
-	return min(time.Duration(ms)*time.Millisecond, maxThrottle)
+	return min(duration.Millis(ms), maxThrottle)
 }
 
 // fetchLimit is what is known about the number of connections that a broker accepts from this host.

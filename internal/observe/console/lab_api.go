@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	durations "github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 )
 
@@ -97,7 +98,7 @@ func (r *request) logLabAction(action string, target int) {
 func (r *request) injectFault(form *labForm) labResult {
 	fault := RequestFault{
 		API: form.text("api"), Topic: form.text("topic"), Count: int(form.number("count")), Error: form.text("error"),
-		Delay: time.Duration(form.number("delayMs")) * time.Millisecond, LoseResponse: form.flag("loseResponse"),
+		Delay: durations.Millis(form.number("delayMs")), LoseResponse: form.flag("loseResponse"),
 	}
 	if err := form.check(); err != nil {
 		return labFailure(http.StatusBadRequest, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	durations "github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -61,7 +62,7 @@ var mirrorTones = map[string]string{
 }
 
 func mirrorLagOf(o mirror.TopicOverview) mirrorLag {
-	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, o.Lag, time.Duration(o.LagMs) * time.Millisecond}
+	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, o.Lag, durations.Millis(o.LagMs)}
 	if o.State == mirrorapi.Promoted || o.State == mirrorapi.Offline || o.Partitions == 0 {
 		l.Lag, l.LagTime = -1, -1
 	}

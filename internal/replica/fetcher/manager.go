@@ -30,17 +30,16 @@ type Config struct {
 
 // ConfigFrom builds a Config from the node's static configuration.
 func ConfigFrom(n *config.Node, dialer rpc.Dialer) Config {
-	ms := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
 	return Config{
 		NodeID:         n.NodeID,
 		Listener:       n.InterBrokerListener,
 		Fetchers:       max(n.Int("num.replica.fetchers"), 1),
-		MaxWait:        ms("replica.fetch.wait.max.ms"),
+		MaxWait:        n.Duration("replica.fetch.wait.max.ms"),
 		MinBytes:       n.Int("replica.fetch.min.bytes"),
 		MaxBytes:       n.Int("replica.fetch.response.max.bytes"),
 		PartitionBytes: n.Int("replica.fetch.max.bytes"),
-		Backoff:        ms("replica.fetch.backoff.ms"),
-		Timeout:        ms("replica.socket.timeout.ms"),
+		Backoff:        n.Duration("replica.fetch.backoff.ms"),
+		Timeout:        n.Duration("replica.socket.timeout.ms"),
 		// A stream sends each record at once, so it cannot wait for replica.fetch.min.bytes.
 		Streaming: n.Bool("ottla.replica.streaming.enable") && n.Int("replica.fetch.min.bytes") <= 1,
 		Dialer:    dialer,

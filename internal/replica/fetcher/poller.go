@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -70,7 +71,7 @@ func (pl *poller) fetch(ready []*partitionState, wait time.Duration) {
 			wait = 0
 		}
 	}
-	req.MaxWaitMs = int32(wait.Milliseconds())
+	req.MaxWaitMs = duration.Int32Millis(wait)
 	f.inFlight = true
 	pl.sentAt = f.m.env.Monotonic()
 	f.wait.onRequest(f.client, pl.sentAt)

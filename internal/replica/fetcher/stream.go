@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -235,7 +236,7 @@ func (st *stream) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
 	case f.flushes > 0 && f.m.env.Monotonic() < st.reportBy:
 		return earlier(refillAt, st.reportBy)
 	}
-	req.MaxWaitMs = int32(max(f.m.cfg.MaxWait, minProbeInterval).Milliseconds())
+	req.MaxWaitMs = duration.Int32Millis(max(f.m.cfg.MaxWait, minProbeInterval))
 	req.SetStreamUpdate(st.next)
 	if st.next.Probe { // a Fetch would have been waiting since the last response
 		f.wait.onRequest(f.client, max(st.lastPushAt, f.m.env.Monotonic()-f.m.cfg.MaxWait))

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -47,7 +48,7 @@ const slowRoundWindows, slowCapacityWindows = 30, 10
 // New returns a Throttle with an Unlimited rate. window and windows are the size and the number of
 // the quota windows.
 func New(e env.Env, window time.Duration, windows int) *Throttle {
-	return &Throttle{env: e, window: window, maxDebt: window * time.Duration(max(windows, 1)), rate: Unlimited}
+	return &Throttle{env: e, window: window, maxDebt: duration.Scale(window, float64(max(windows, 1))), rate: Unlimited}
 }
 
 // SetRate changes the rate, in bytes per second.
@@ -110,7 +111,7 @@ func (t *Throttle) Delay() time.Duration {
 	case t.rate <= 0:
 		return t.window // no tokens accrue; the caller checks again in case the rate has changed
 	}
-	return min(time.Duration(missing/float64(t.rate)*float64(time.Second))+time.Millisecond, t.window)
+	return min(duration.Scale(time.Second, missing/float64(t.rate))+time.Millisecond, t.window)
 }
 
 // Record takes the tokens for n bytes that have been copied over the network.

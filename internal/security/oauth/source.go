@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
@@ -58,7 +59,7 @@ func NewSource(o Options) (Source, error) {
 	if _, err := o.grant(); err != nil { // a mistake in the settings stops the start
 		return nil, err
 	}
-	window := refresh.Window{MinPeriod: time.Duration(s.Long(refreshMinPeriod)) * time.Second, Buffer: time.Duration(s.Long(refreshBuffer)) * time.Second}
+	window := refresh.Window{MinPeriod: duration.Seconds(s.Long(refreshMinPeriod)), Buffer: duration.Seconds(s.Long(refreshBuffer))}
 	window.Factor, _ = strconv.ParseFloat(s.String(RefreshFactor), 64)
 	window.Jitter, _ = strconv.ParseFloat(s.String(refreshJitter), 64)
 	cache := refresh.Open(o.Lease, o.cacheKey("", tokenSettings...), refresh.Source[string]{

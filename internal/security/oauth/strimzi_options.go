@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // optionUse is what Ottla does with an option of Strimzi's validator.
@@ -118,7 +120,7 @@ func (s *strimziOptions) seconds(name string, fallback time.Duration) time.Durat
 	if err != nil || n <= 0 {
 		s.failf("oauth.%s must be a positive number", name)
 	}
-	return time.Duration(n) * time.Second
+	return duration.Seconds(n)
 }
 
 // requires notes a problem if an option is set without another.

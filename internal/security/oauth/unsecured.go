@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // NewUnsecuredValidator returns Kafka's default validator, which is meant for development: it
@@ -31,7 +33,7 @@ func NewUnsecuredValidator(o Options) (*Validator, error) {
 			return unverifiedPayload(token)
 		},
 		unsecured:     true,
-		skew:          time.Duration(skew) * time.Millisecond,
+		skew:          duration.Millis(skew),
 		subjectClaim:  cmp.Or(o.Module["unsecuredValidatorPrincipalClaimName"], "sub"),
 		scopeClaim:    cmp.Or(o.Module["unsecuredValidatorScopeClaimName"], "scope"),
 		requiredScope: strings.Fields(o.Module["unsecuredValidatorRequiredScope"]),

@@ -12,6 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // Validator checks tokens. Any goroutine may use it.
@@ -40,7 +41,7 @@ func NewValidator(o Options) (*Validator, error) {
 	v := &Validator{
 		verify:       keys.verify,
 		expected:     jwt.Expected{Issuer: s.String("sasl.oauthbearer.expected.issuer"), AnyAudience: s.List("sasl.oauthbearer.expected.audience")},
-		skew:         time.Duration(s.Long("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
+		skew:         duration.Seconds(s.Long("sasl.oauthbearer.clock.skew.seconds")),
 		subjectClaim: s.String("sasl.oauthbearer.sub.claim.name"), scopeClaim: s.String("sasl.oauthbearer.scope.claim.name"),
 	}
 	switch {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -35,7 +36,7 @@ func OptionsFrom(n *config.Node) Options {
 		LoadFactor:        n.Double("log.cleaner.io.buffer.load.factor"),
 		IOBuffer:          n.Int("log.cleaner.io.buffer.size"),
 		MaxBytesPerSecond: n.Double("log.cleaner.io.max.bytes.per.second"),
-		Backoff:           time.Duration(n.Long("log.cleaner.backoff.ms")) * time.Millisecond,
+		Backoff:           n.Duration("log.cleaner.backoff.ms"),
 	}
 	if !n.Bool("log.cleaner.enable") {
 		o.Threads = 0
@@ -385,7 +386,7 @@ const minWait = 10 * time.Millisecond
 // pace accounts for bytes at time now, and returns the pause that keeps the rate within perSecond.
 func (t *throttle) pace(now time.Duration, bytes int64, perSecond float64) time.Duration {
 	seconds := min(float64(bytes)/max(perSecond, 1), math.MaxInt32)
-	t.paidUntil = max(t.paidUntil, now) + time.Duration(seconds*float64(time.Second))
+	t.paidUntil = max(t.paidUntil, now) + duration.Scale(time.Second, seconds)
 	if wait := t.paidUntil - now; wait >= minWait {
 		return wait
 	}

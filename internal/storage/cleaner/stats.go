@@ -1,6 +1,10 @@
 package cleaner
 
-import "time"
+import (
+	"time"
+
+	"github.com/ottla-io/ottla/internal/duration"
+)
 
 // Stats describes the cleaner's work.
 type Stats struct {
@@ -29,7 +33,7 @@ func (c *Cleaner) countSearch(selected selection) {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
 	c.stats.Searched, c.stats.DirtyRatio = c.env.Monotonic(), 0
-	c.stats.MaxDelay = time.Duration(selected.maxDelay) * time.Millisecond
+	c.stats.MaxDelay = duration.Millis(selected.maxDelay)
 	if selected.log != nil {
 		c.stats.DirtyRatio = selected.dirt.Ratio()
 	}

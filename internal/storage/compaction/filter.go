@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -205,7 +206,8 @@ func (f *Filter) rebuild(dst []byte, b record.Batch, setHorizon bool) ([]byte, e
 	f.beginBatch(b, b.Compression())
 	horizon, hasHorizon := b.DeleteHorizon()
 	if setHorizon {
-		horizon, hasHorizon = f.Now+f.DeleteRetention, true
+		// Timestamps are stored relative to the horizon, and clients turn the difference into a duration.
+		horizon, hasHorizon = f.Now+min(f.DeleteRetention, duration.Forever.Milliseconds()), true
 	}
 	if hasHorizon {
 		f.builder.SetDeleteHorizon(horizon)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -74,13 +73,7 @@ type DirectoryOptions struct {
 
 // ManagerOptionsFrom reads the options from a node's settings.
 func ManagerOptionsFrom(n *config.Node) ManagerOptions {
-	ms := func(key string) time.Duration {
-		v := n.Long(key)
-		if v > int64(math.MaxInt64/time.Millisecond) {
-			return math.MaxInt64
-		}
-		return time.Duration(v) * time.Millisecond
-	}
+	ms := n.Duration
 	var initialDelay *time.Duration
 	if _, given := n.Given("log.initial.task.delay.ms"); given {
 		initialDelay = new(ms("log.initial.task.delay.ms"))

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/telemetry"
 )
 
@@ -193,7 +194,7 @@ func retryAfter(header string) time.Duration {
 		return min(at.Sub(now()), maxAge)
 	}
 	seconds, _ := strconv.ParseInt(header, 10, 32)
-	return min(time.Duration(seconds)*time.Second, maxAge)
+	return min(duration.Seconds(seconds), maxAge)
 }
 
 // settle counts and logs a result, and reports whether the push is done with.

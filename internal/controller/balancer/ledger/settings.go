@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -27,17 +26,13 @@ type Settings struct {
 // ReadSettings returns a node's settings as of an image.
 func ReadSettings(node *config.Node, img *image.Image) Settings {
 	n := img.Configs.Layers(node).Effective()
-	millis := func(key string) time.Duration {
-		const longest = math.MaxInt64 / 16 / int64(time.Millisecond) // callers add and multiply
-		return time.Duration(min(n.Long(key), longest)) * time.Millisecond
-	}
 	fraction := func(key string) float64 { return float64(n.Long(key)) / 100 }
 	return Settings{
-		Enabled: n.Bool("ottla.balancer.enable"), Interval: millis("ottla.balancer.interval.ms"),
-		BytesPerSecond: Rate(node, img), GoneAfter: millis("ottla.balancer.broker.gone.ms"),
+		Enabled: n.Bool("ottla.balancer.enable"), Interval: n.Duration("ottla.balancer.interval.ms"),
+		BytesPerSecond: Rate(node, img), GoneAfter: n.Duration("ottla.balancer.broker.gone.ms"),
 		MaxDown: fraction("ottla.balancer.max.down.percent"), MaxFill: fraction("ottla.balancer.max.disk.percent"),
 		Tolerance: fraction("ottla.balancer.tolerance.percent"), ToleranceBytes: n.Long("ottla.balancer.tolerance.bytes"),
-		ElectsPreferred: n.Bool("auto.leader.rebalance.enable"), DeleteDelay: millis("log.segment.delete.delay.ms"),
+		ElectsPreferred: n.Bool("auto.leader.rebalance.enable"), DeleteDelay: n.Duration("log.segment.delete.delay.ms"),
 	}
 }
 

@@ -3,11 +3,11 @@ package consumer
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 // subscriptions sums up what the members ask for. A heartbeat works out its change on a clone.
@@ -104,7 +104,7 @@ func (g *Group) subscribe(old *member, id string, meta *metadata, client members
 	if err = g.Apply(records...); !complete {
 		g.refreshAt = 0
 	} else if err == nil && refresh {
-		g.topicsVersion, g.refreshAt = version, now+time.Duration(g.Number(regexRefreshInterval))*time.Millisecond
+		g.topicsVersion, g.refreshAt = version, now+duration.Millis(g.Number(regexRefreshInterval))
 	}
 	return resubscribed, err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
@@ -140,7 +141,7 @@ func (g *Group[M]) Heard(m *Member[M]) {
 	if m.session == nil {
 		m.session = g.removalTimer(m, "session timeout")
 	}
-	m.session.Reset(time.Duration(cmp.Or(int64(m.SessionTimeoutMs), g.Number(g.kind.SessionTimeout))) * time.Millisecond)
+	m.session.Reset(duration.Millis(cmp.Or(int64(m.SessionTimeoutMs), g.Number(g.kind.SessionTimeout))))
 }
 
 // SetDeadline removes the member after its rebalance timeout, unless a deadline is already set.
@@ -149,7 +150,7 @@ func (g *Group[M]) SetDeadline(m *Member[M]) {
 		m.deadline = g.removalTimer(m, "rebalance timeout")
 	}
 	if !m.deadline.Running() {
-		m.deadline.Reset(time.Duration(max(m.RebalanceTimeoutMs, 0)) * time.Millisecond)
+		m.deadline.Reset(duration.Millis(max(m.RebalanceTimeoutMs, 0)))
 	}
 }
 

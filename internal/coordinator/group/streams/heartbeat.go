@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -89,7 +90,7 @@ func (g *Group) Heartbeat(client Client, req *request) (*response, error) {
 	}
 	m, now := g.Members[h.MemberID], g.Shard.Env().Monotonic()
 	if wasEmpty && now >= g.assignFrom {
-		g.assignFrom = now + time.Duration(g.Number(initialDelay))*time.Millisecond
+		g.assignFrom = now + duration.Millis(g.Number(initialDelay))
 	}
 	g.Heard(m)
 	g.noteShutdown(req)
@@ -212,7 +213,7 @@ func (g *Group) createMissingTopics(client Client, now time.Duration) {
 	if len(g.layout.missing) == 0 || now < g.createFrom {
 		return
 	}
-	g.createFrom = now + time.Duration(g.HeartbeatIntervalMs())*time.Millisecond
+	g.createFrom = now + duration.Millis(g.HeartbeatIntervalMs())
 	client.CreateTopics(g.layout.missing, func(err error) {
 		g.Shard.Post("internal topics created", func() {
 			if g.createError = ""; err != nil {
