@@ -90,8 +90,8 @@ const (
 func newRoot(s *command.Streams) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "ottla",
-		Short: "Apache Kafka 4.4 as one small binary: server and tools",
-		Long: `Ottla is a Kafka 4.4 cluster as one small binary: the server, and the tools that come with Kafka.
+		Short: "Apache Kafka 4.4 as one binary: server and tools",
+		Long: `Ottla is a Kafka 4.4 cluster as one binary: the server, and the tools that come with Kafka.
 
 Start a broker in an empty directory, then talk to it:
 
