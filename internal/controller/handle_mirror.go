@@ -26,7 +26,7 @@ func (c *Controller) Mirror(_ *rpc.Context, req *protocol.MirrorRequest, respond
 		respond(mirrorapi.Response(mirrorapi.Empty{}, mirrorapi.Errorf(kerr.InvalidRequest, "a controller does not manage mirrors; send the request to a broker")))
 		return
 	}
-	var written mirrorledger.Written
+	written := mirrorledger.Written{DefaultReplicas: int(c.cfg.DefaultReplicationFactor)}
 	appendWrite(c, "writeMirror", noTimeout, func() (operation.Result[struct{}], error) {
 		records, err := c.mirrorRecords(&change)
 		if change.ValidateOnly {
@@ -121,7 +121,7 @@ func (c *Controller) mirrorTopicRecords(t mirrorledger.TopicChange) (records []m
 	settings := mirrorAlterations(t.Settings, t.Unset)
 	switch existing := c.state.replication.TopicByName(t.Name); {
 	case t.ReplicationFactor != 0:
-		records, entry.ID, err = c.state.replication.CreateMirrorTopic(t.Name, t.Partitions, t.ReplicationFactor, settings)
+		records, entry.ID, err = c.state.replication.CreateMirrorTopic(t.Name, t.Partitions, c.mirrorReplicas(t), settings)
 	case existing == nil || existing.ID != entry.ID:
 		err = errMirrorChanged
 	default:
@@ -135,6 +135,15 @@ func (c *Controller) mirrorTopicRecords(t mirrorledger.TopicChange) (records []m
 	}
 	stored, err := mirrorEntryRecords(key, t.Before, entry.Text())
 	return append(stored, records...), err
+}
+
+// mirrorReplicas returns the replication factor of a new mirror topic.
+func (c *Controller) mirrorReplicas(t mirrorledger.TopicChange) int16 {
+	if !t.RaisesToDefault {
+		return t.ReplicationFactor
+	}
+	brokers := len(maps.Collect(c.state.cluster.Brokers()))
+	return max(t.ReplicationFactor, int16(min(int(c.cfg.DefaultReplicationFactor), brokers)))
 }
 
 // checkEnforcesMirrors refuses the registration of a broker that would accept writes to a mirror topic.

@@ -130,12 +130,6 @@ func (p *proposal) freshTopics(metadata *source.Metadata) (fresh []string, _ err
 
 // validate asks the controller whether it would take the definition with its new topics.
 func (p *proposal) validate(metadata *source.Metadata, creations []mirrorledger.TopicChange) error {
-	for _, t := range creations {
-		p.plan.Topics = append(p.plan.Topics, mirrorapi.PlannedTopic{
-			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, IsTiered: t.Settings[tieredSetting] != "",
-			WantedReplicas: p.s.wantedReplicas(metadata.Topics[t.Name]),
-		})
-	}
 	p.plan.Cuts = p.back.cuts
 	if p.def.ACLs {
 		p.change.ACLs = &mirrorledger.ACLChange{} // the controller needs an authorizer too
@@ -144,7 +138,15 @@ func (p *proposal) validate(metadata *source.Metadata, creations []mirrorledger.
 	trial := p.change
 	trial.Topics = slices.Concat(creations, p.back.changes)
 	trial.ValidateOnly = true
-	return p.s.write(p.tk, trial)
+	err := p.s.write(p.tk, trial) // which tells the controller's default replication factor
+	for _, t := range creations {
+		at := metadata.Topics[t.Name]
+		p.plan.Topics = append(p.plan.Topics, mirrorapi.PlannedTopic{
+			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: p.s.replicasFor(at), IsTiered: t.Settings[tieredSetting] != "",
+			WantedReplicas: p.s.wantedReplicas(at),
+		})
+	}
+	return err
 }
 
 // store writes the definition and the failback. The lead broker then creates the topics.

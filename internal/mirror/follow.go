@@ -108,11 +108,10 @@ func (s *Service) creation(mirror string, def mirrorledger.Definition, name stri
 	overrides := overridesOf(effective)
 	maps.Copy(settings, overrides)
 	addTiering(def, settings, nil)
-	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
-	factor := min(s.wantedReplicas(at), brokers, math.MaxInt16)
+	_, hasOwnDefault := s.Config.Given(defaultReplicasSetting)
 	return &mirrorledger.TopicChange{
 		Name: name, Before: s.entries[mirrorledger.TopicKey(name)], Settings: settings,
-		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
+		Partitions: int32(len(at.Leaders)), ReplicationFactor: s.replicasFor(at), RaisesToDefault: !hasOwnDefault,
 		After: &mirrorledger.Topic{
 			Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: mirrorledger.Copying, Retention: retention, FirstEpoch: firstEpoch(highestEpoch(at)),
 			Overrides: overrides,
@@ -120,9 +119,21 @@ func (s *Service) creation(mirror string, def mirrorledger.Definition, name stri
 	}, nil
 }
 
-// wantedReplicas returns the replication factor that a topic gets if the cluster has enough brokers.
+const defaultReplicasSetting = "default.replication.factor"
+
+// wantedReplicas returns the replication factor that a topic gets if the cluster has enough brokers. As
+// for a topic that is created on first use, the controller's default counts if this broker has none.
 func (s *Service) wantedReplicas(at *source.Topic) int {
-	return max(at.ReplicationFactor, s.Config.Int("default.replication.factor"))
+	if _, hasOwnDefault := s.Config.Given(defaultReplicasSetting); !hasOwnDefault {
+		return max(at.ReplicationFactor, s.controllerReplicas, 1)
+	}
+	return max(at.ReplicationFactor, s.Config.Int(defaultReplicasSetting))
+}
+
+// replicasFor returns the replication factor that a new topic gets.
+func (s *Service) replicasFor(at *source.Topic) int16 {
+	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
+	return int16(min(s.wantedReplicas(at), brokers, math.MaxInt16))
 }
 
 // update returns the change that an existing topic needs, or nil.

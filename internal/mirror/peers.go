@@ -158,6 +158,7 @@ func (s *Service) write(tk *task.Task, change mirrorledger.Change) error {
 	}))
 	switch {
 	case err == nil:
+		s.controllerReplicas = written.DefaultReplicas
 		return s.awaitApplied(tk, written.Offset)
 	case errors.As(err, new(*mirrorapi.Error)):
 		return err

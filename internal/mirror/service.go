@@ -86,6 +86,8 @@ type Service struct {
 	ticker  env.Timer
 	raised  map[conditionKey]bool
 	closed  bool
+	// controllerReplicas is the controller's default.replication.factor as of the last write, or 0.
+	controllerReplicas int
 }
 
 // New returns a Service that has no image yet.

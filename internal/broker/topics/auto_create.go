@@ -135,7 +135,17 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 		setTopicConfig("unclean.leader.election.enable", "false")
 		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("share.coordinator.state.topic.min.isr"), 10))
 	default:
-		t.NumPartitions, t.ReplicationFactor = int32(intConfig("num.partitions")), int16(intConfig("default.replication.factor"))
+		t.NumPartitions = int32(c.ownDefault("num.partitions"))
+		t.ReplicationFactor = int16(c.ownDefault("default.replication.factor"))
 	}
 	return t
+}
+
+// ownDefault returns a setting that this broker was given. Otherwise it returns -1, with which
+// CreateTopics takes the controller's value.
+func (c *AutoCreator) ownDefault(key string) int {
+	if _, isGiven := c.cfg.Given(key); !isGiven {
+		return -1
+	}
+	return c.cfg.Int(key)
 }

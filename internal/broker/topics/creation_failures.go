@@ -75,6 +75,9 @@ func (f *creationFailures) note(topic string, code int16, reason string) {
 		return
 	case kerr.InvalidReplicationFactor.Code:
 		lasting, remedy = true, "start more brokers, or lower "+kind.setting+" on all brokers"
+		if !IsInternal(topic) {
+			remedy += " and controllers"
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -37,6 +37,17 @@ func (c *checker) checkFile() {
 	if len(notApplicable) > 0 {
 		c.add(change, "settings that tune parts of Kafka that Ottla does not have: %s", strings.Join(notApplicable, ", "))
 	}
+	c.checkTopicDefaults()
+}
+
+// checkTopicDefaults names the defaults of a dedicated controller that reach more topics than they did before Kafka 4.3.
+func (c *checker) checkTopicDefaults() {
+	for _, key := range []string{"num.partitions", "default.replication.factor"} {
+		if value := c.cfg.Int(key); value != 1 && !c.cfg.HasRole(config.RoleBroker) {
+			c.add(change, "%s=%d also applies to the topics that a broker without this setting creates on first use; "+
+				"before Kafka 4.3 they got 1", key, value)
+		}
+	}
 }
 
 func describeIgnored(i config.Ignored) string {

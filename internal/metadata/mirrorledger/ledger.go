@@ -234,6 +234,9 @@ type TopicChange struct {
 	After  *Topic `json:"after"` // nil removes the entry
 	// ReplicationFactor is set to create the topic. The controller then fills in After.ID.
 	ReplicationFactor int16 `json:"replicationFactor,omitempty"`
+	// RaisesToDefault asks the controller to raise the factor to its own default.replication.factor, as
+	// far as there are brokers.
+	RaisesToDefault bool `json:"raisesToDefault,omitempty"`
 	// Partitions, if set, is the count for a new topic, or the higher count for an existing one.
 	Partitions int32             `json:"partitions,omitempty"`
 	Settings   map[string]string `json:"settings,omitempty"`
@@ -252,4 +255,6 @@ type GroupChange struct {
 type Written struct {
 	// Offset is one that an image must reach to include the change.
 	Offset int64 `json:"offset"`
+	// DefaultReplicas is the controller's default.replication.factor.
+	DefaultReplicas int `json:"defaultReplicas,omitempty"`
 }
