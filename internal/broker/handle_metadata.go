@@ -15,7 +15,8 @@ import (
 )
 
 // Metadata handles API key 3, versions 0–13. It describes the topics of one image, and the
-// brokers that have the listener on which the request arrived.
+// brokers that have the listener on which the request arrived. If all of these are fenced, it lists
+// them all the same, but names none as a leader or as the controller.
 //
 // Versions: v0 requests all topics with an empty list, and v1 with null; v1 also adds the
 // controller id and racks. v4 adds the auto-creation flag, v5 offline replicas, v7 leader epochs,
@@ -45,7 +46,13 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 		return
 	}
 	img := b.Image()
-	v := &topicView{img: img, listener: ctx.Listener, version: ctx.APIVersion}
+	nodes := routing.ListedNodes(img, ctx.Listener)
+	if len(nodes) == 0 && img.Cluster.Broker(b.cfg.NodeID) == nil && ctx.CloseConn != nil {
+		ctx.CloseConn("this broker is no longer registered, and knows no other broker to list in Metadata")
+		respond(nil)
+		return
+	}
+	v := &topicView{img: img, listener: ctx.Listener, version: ctx.APIVersion, listsFenced: len(nodes) > 0 && nodes[0].Fenced}
 	switch {
 	case allTopics:
 		for t := range img.Topics.All() {
@@ -69,7 +76,7 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	if ctx.APIVersion >= 8 && ctx.APIVersion <= 10 && req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
-	for _, n := range routing.UnfencedNodes(img, ctx.Listener) {
+	for _, n := range nodes {
 		resp.Brokers = append(resp.Brokers,
 			protocol.MetadataResponseBroker{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
 	}
@@ -165,6 +172,7 @@ type topicView struct {
 	// withoutListener is a leader that was found to lack the listener.
 	withoutListener *image.Broker
 	version         int16
+	listsFenced     bool // the response lists only fenced brokers
 }
 
 // byID describes the topic with an id. A client without Describe does not learn its name.
@@ -208,7 +216,7 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	switch {
 	case !leaderHasListener && leader != nil && v.version >= 6:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.ListenerNotFound.Code
-	case !leaderHasListener:
+	case !leaderHasListener, v.listsFenced:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.LeaderNotAvailable.Code
 	case len(r.ReplicaNodes) < len(p.Replicas) || len(r.IsrNodes) < len(p.ISR):
 		r.LeaderId, r.ErrorCode = p.Leader, kerr.ReplicaNotAvailable.Code

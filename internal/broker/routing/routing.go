@@ -30,15 +30,24 @@ func NodeOf(broker *image.Broker, listener string) (Node, bool) {
 	return Node{broker.ID, e.Host, int32(e.Port), broker.Rack, broker.Fenced}, ok
 }
 
-// UnfencedNodes returns the unfenced brokers that have a listener, sorted by id.
-func UnfencedNodes(img *image.Image, listener string) []Node {
-	var nodes []Node
+// ListedNodes returns the brokers that Metadata lists for a listener, sorted by id: the unfenced ones,
+// or the fenced ones if there are no others. Kafka then lists none. librdkafka forgets each broker that
+// a response omits, and after an empty list it may never connect again.
+func ListedNodes(img *image.Image, listener string) []Node {
+	var unfenced, fenced []Node
 	for broker := range img.Cluster.Brokers() {
-		if n, ok := NodeOf(broker, listener); ok && !n.Fenced {
-			nodes = append(nodes, n)
+		switch n, ok := NodeOf(broker, listener); {
+		case !ok:
+		case n.Fenced:
+			fenced = append(fenced, n)
+		default:
+			unfenced = append(unfenced, n)
 		}
 	}
-	return nodes
+	if len(unfenced) == 0 {
+		return fenced
+	}
+	return unfenced
 }
 
 // Leader is a partition's leader, for a client that has sent a request to the wrong broker.

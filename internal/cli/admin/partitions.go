@@ -29,12 +29,24 @@ func (a *Client) metadata(ctx context.Context, call string, names []string) (*km
 		return nil, err
 	}
 	resp := answer.(*kmsg.MetadataResponse)
+	if ListsFencedBrokers(resp) {
+		resp.Brokers = nil
+	}
 	addresses := map[int32]string{}
 	for _, b := range resp.Brokers {
 		addresses[b.NodeID] = joinAddress(b.Host, b.Port)
 	}
 	a.learn(addresses)
 	return resp, nil
+}
+
+// ListsFencedBrokers reports whether the brokers of a response are all fenced. Ottla then lists them
+// without a controller or a leader, where Kafka lists none.
+func ListsFencedBrokers(resp *kmsg.MetadataResponse) bool {
+	hasLeader := func(t kmsg.MetadataResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader >= 0 })
+	}
+	return resp.Version > 0 && resp.ControllerID < 0 && !slices.ContainsFunc(resp.Topics, hasLeader)
 }
 
 // DescribeTopics is what the cluster says about some topics.

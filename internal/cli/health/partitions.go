@@ -162,8 +162,9 @@ func (l *listing) brokerRecords(registered []kmsg.DescribeClusterResponseBroker)
 			}
 		}
 	}
+	areAllFenced := admin.ListsFencedBrokers(l.MetadataResponse)
 	for _, b := range l.Brokers {
-		isFenced[b.NodeID] = false
+		isFenced[b.NodeID] = areAllFenced
 	}
 	for id, fenced := range isFenced {
 		records = append(records, &metadata.RegisterBrokerRecord{BrokerId: id, Fenced: fenced})
@@ -193,7 +194,7 @@ func (l *listing) partitionRecords() (records []metadata.Record) {
 func (l *listing) directories(p kmsg.MetadataResponseTopicPartition) []uuid.UUID {
 	all := make([]uuid.UUID, len(p.Replicas))
 	for i, id := range p.Replicas {
-		if slices.Contains(p.OfflineReplicas, id) && slices.ContainsFunc(l.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+		if l.ControllerID >= 0 && slices.Contains(p.OfflineReplicas, id) && slices.ContainsFunc(l.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
 			all[i] = uuid.DirLost
 		}
 	}
