@@ -320,6 +320,7 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 			r.expect(r.Now()-began < time.Duration(c.maxSeconds)*time.Second, "%s: the records have taken %v", c.name, r.Now()-began)
 			r.RunFor(5 * time.Second)
 			stats, written := r.stats(), onlineReplica(r.leaderOf(deadLetterTopic), deadLetterTopic).Log().HighWatermark()
+			r.expect(stats.WrittenDeadLetters == rejected-c.lost, "%d dead letters count as written", stats.WrittenDeadLetters)
 			r.expect(stats.LostDeadLetters == c.lost && written >= rejected-c.lost && stats.Failures[sharepartition.DeadLetterTopic] > 0,
 				"%s: %d dead letters are written; %+v", c.name, written, stats)
 		})

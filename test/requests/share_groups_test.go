@@ -103,6 +103,37 @@ func TestShareGroups(t *testing.T) {
 	shareLimitsStory(s, topic)
 }
 
+// Records that keep failing come in halves of what was acquired together, however the producer batched them.
+func TestShareRedeliveryPortions(t *testing.T) {
+	s := newTranscript(start(t, "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1", "group.share.assignment.interval.ms=0"))
+	topic := s.topic("t", 1)
+	s.coordinator()
+	s.quietly(func() {
+		for range 200 {
+			s.produce("t", 0, batch(1))
+		}
+	})
+	for _, c := range []struct {
+		group     string
+		batchSize int32
+		portions  int
+	}{{"one-range", 500, 2}, {"two-ranges", 120, 4}} {
+		s.configureGroup(c.group, "share.auto.offset.reset=earliest")
+		var m *shareMember
+		s.quietly(func() { m = s.joinShareGroup(c.group, "a", topic) })
+		sized := func(r *protocol.ShareFetchRequest) { r.BatchSize = c.batchSize }
+		for range 3 {
+			m.fetch("all", 500, sized)
+			m.ack("released", 0, 199, release)
+		}
+		for range c.portions {
+			m.fetch("a portion", 500, sized)
+		}
+		m.ack("released", 0, 199, release)
+		m.fetch("alone", 500, sized)
+	}
+}
+
 func shareMembershipStory(s *transcript, a *shareMember) {
 	a.beat("catches up", a.epoch)
 	a.beat("missed the response", a.epoch-1)

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -71,6 +72,7 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 			records = append(records, batch...) // moves it within data
 		}
 	}
+	a.markCohorts()
 	if d.bytes -= len(records); len(records) == 0 {
 		return nil, nil, err
 	}
@@ -89,6 +91,11 @@ type acquisition struct {
 	ranges    []acquiredRange
 	taken     int64
 	stopped   bool
+
+	cohorts []offsets // of the records that have joined the window in this pass
+	// A pass that starts on records which keep failing takes only a portion of their cohort.
+	portionOf   offsets
+	portionLeft int64
 }
 
 // takeBatch acquires what is available of a batch; from is where the previous one ended.
@@ -100,18 +107,42 @@ func (a *acquisition) takeBatch(from int64, batch record.Batch) (took bool) {
 		}
 		from = batch.BaseOffset()
 	}
-	a.extend(batch.NextOffset(), delivery{})
+	a.admit(batch.NextOffset())
 	for i := a.cut(from); i < a.cut(batch.NextOffset()) && !a.stopped; i++ {
 		if !a.spans[i].acquirable() {
 			continue
 		}
-		if n := a.allowance(a.spans[i], batch.NextOffset()-from); n > 0 {
+		if n := a.allowance(a.spans[i], offsets{from, batch.NextOffset()}); n > 0 {
 			a.cut(a.spans[i].first + n)
 			a.take(&a.spans[i])
 			took = true
 		}
 	}
 	return took
+}
+
+// admit extends the window to the end of a batch. New batches form one cohort until it has the
+// preferred size of an acquired range.
+func (a *acquisition) admit(end int64) {
+	if end <= a.end {
+		return
+	}
+	if n := len(a.cohorts); n > 0 && (a.exact || a.end-a.cohorts[n-1].from < a.batchSize) {
+		a.cohorts[n-1].to = end
+	} else {
+		a.cohorts = append(a.cohorts, offsets{a.end, end})
+	}
+	a.extend(end, delivery{})
+}
+
+func (a *acquisition) markCohorts() {
+	for _, cohort := range a.cohorts {
+		for s := range a.between(cohort.from, cohort.to) {
+			if !s.state.final() {
+				s.cohort = cohort
+			}
+		}
+	}
 }
 
 // hidden reports whether a batch is a transaction marker, or aborted for a read_committed group.
@@ -128,26 +159,36 @@ func (a *acquisition) hidden(batch record.Batch) bool {
 
 // allowance is how many records of a span to take. Records that keep failing are delivered in ever
 // smaller portions, and alone the last time, so that one bad record does not use up the deliveries
-// of its neighbours.
-func (a *acquisition) allowance(s span, batchRecords int64) int64 {
+// of its neighbours. For example, with a limit of 5 deliveries, a cohort of 200 records is delivered
+// whole three times, then in portions of 100, and then one by one.
+func (a *acquisition) allowance(s span, batch offsets) int64 {
 	n := s.size()
 	if a.exact {
 		n = min(n, a.records)
 	}
+	cohort := cmp.Or(s.cohort, batch)
 	halvings := int64(s.count) - max(2, (a.limit+1)/2) + 1
-	switch a.stopped = halvings > 0; {
-	case halvings <= 0:
+	isLast := halvings > 0 && int64(s.count) >= a.limit-1
+	switch {
+	case a.portionLeft > 0 && cohort == a.portionOf && !isLast: // the portion continues
+	case a.portionLeft == 0 && halvings <= 0:
 		return n
 	case a.taken > 0:
+		a.stopped = true
 		return 0
-	case int64(s.count) >= a.limit-1:
-		return 1
+	case isLast:
+		a.portionLeft = 1
+	default:
+		a.portionOf, a.portionLeft = cohort, max(cohort.size()>>halvings, 1)
 	}
-	return min(n, max(batchRecords>>halvings, 1))
+	n = min(n, a.portionLeft)
+	a.portionLeft -= n
+	a.stopped = a.portionLeft == 0
+	return n
 }
 
 func (a *acquisition) take(s *span) {
-	s.delivery = delivery{state: acquired, count: s.count + 1, owner: a.member, deadline: a.deadline}
+	s.delivery = delivery{state: acquired, count: s.count + 1, cohort: s.cohort, owner: a.member, deadline: a.deadline}
 	a.taken, a.records = a.taken+s.size(), a.records-s.size()
 	if n := len(a.ranges); n > 0 {
 		if r := &a.ranges[n-1]; r.LastOffset+1 == s.first && r.DeliveryCount == s.count && (a.exact || s.first-r.FirstOffset < a.batchSize) {

@@ -104,6 +104,9 @@ func (p *partition) forwarded(spans []span, err error) {
 			done.become(archived)
 		}
 	}
+	if err == nil {
+		p.lane.outages.wrote(records)
+	}
 	if err != nil && records > 0 && p.err == nil {
 		p.lane.outages.lose(records)
 		p.lane.env.Logger().Error("Archiving records without dead letters", "group", p.key.Group, "topicId", p.key.Topic.String(),

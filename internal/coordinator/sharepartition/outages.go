@@ -22,7 +22,8 @@ type outages struct {
 	mu      sync.Mutex
 	counts  map[Dependency]int64
 	nextLog map[Dependency]time.Duration
-	lost    int64
+
+	written, lost int64 // dead letters
 }
 
 // Stats is a snapshot for metrics.
@@ -30,6 +31,8 @@ type Stats struct {
 	Failures map[Dependency]int64
 	// LostDeadLetters counts the records that were archived without their dead letter.
 	LostDeadLetters int64
+	// WrittenDeadLetters counts the dead letters that their topic has acknowledged.
+	WrittenDeadLetters int64
 }
 
 // Stats may be called from any goroutine.
@@ -37,7 +40,7 @@ func (m *Manager) Stats() Stats {
 	o := &m.outages
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := Stats{map[Dependency]int64{StateTopic: 0, DeadLetterTopic: 0}, o.lost}
+	s := Stats{map[Dependency]int64{StateTopic: 0, DeadLetterTopic: 0}, o.lost, o.written}
 	maps.Copy(s.Failures, o.counts)
 	return s
 }
@@ -60,6 +63,12 @@ func (o *outages) lose(records int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lost += records
+}
+
+func (o *outages) wrote(records int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.written += records
 }
 
 // reportOutage may be called from any goroutine.

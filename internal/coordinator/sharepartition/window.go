@@ -27,6 +27,7 @@ func (s deliveryState) final() bool { return s == acknowledged || s == archived 
 type delivery struct {
 	state    deliveryState
 	count    int16
+	cohort   offsets       // the records that were first acquired together with it; zero if unknown or final
 	owner    string        // the member that has acquired it
 	ackedBy  string        // the member whose acknowledgement is not stored yet, and may be repeated
 	deadline time.Duration // of the owner's lock
@@ -39,7 +40,18 @@ func (d delivery) stored() bool     { return !d.unsaved && !d.saving }
 func (d delivery) acquirable() bool { return d.state == available && d.stored() }
 
 // become ends the lock, if there is one, and has the new state stored.
-func (d *delivery) become(s deliveryState) { *d = delivery{state: s, count: d.count, unsaved: true} }
+func (d *delivery) become(s deliveryState) {
+	next := delivery{state: s, count: d.count, unsaved: true}
+	if s == available {
+		next.cohort = d.cohort
+	}
+	*d = next
+}
+
+// offsets is the range from <= offset < to.
+type offsets struct{ from, to int64 }
+
+func (o offsets) size() int64 { return o.to - o.from }
 
 // span is the offsets first to last.
 type span struct {
@@ -61,7 +73,7 @@ func newWindow(start int64, batches []share.Batch) window {
 	for _, b := range share.Merge(start, batches) {
 		d := delivery{state: deliveryState(b.DeliveryState), count: b.DeliveryCount}
 		if d.state != archiving && !d.state.final() {
-			d.state = available
+			d.state, d.cohort = available, offsets{b.FirstOffset, b.LastOffset + 1}
 		}
 		w.extend(b.FirstOffset, delivery{})
 		w.extend(b.LastOffset+1, d)
