@@ -33,6 +33,9 @@ type bitnami struct {
 // readEnvironment takes the settings in KAFKA_* variables. With a KAFKA_CFG_* variable among them,
 // it follows the conventions of Bitnami's image, whose files are below root.
 func (s *settings) readEnvironment(environ []string, root string) error {
+	if os.Getenv(containerVariable) == "true" {
+		environ = slices.DeleteFunc(slices.Clone(environ), countsAsUnset)
+	}
 	if !slices.ContainsFunc(environ, func(kv string) bool { return strings.HasPrefix(kv, bitnamiPrefix) }) {
 		s.more = config.FromEnvironment(environ)
 		return nil
@@ -280,4 +283,9 @@ func (b *bitnami) addScramUsers(mechanism string, users ...account) {
 }
 
 // formatClusterID is the id with which a server formats its own directories; empty asks for a new one.
-func (s settings) formatClusterID() string { return cmp.Or(s.clusterID, os.Getenv("CLUSTER_ID")) }
+func (s settings) formatClusterID() string {
+	if os.Getenv(containerVariable) == "true" {
+		return cmp.Or(s.clusterID, os.Getenv("CLUSTER_ID"), imageClusterID)
+	}
+	return cmp.Or(s.clusterID, os.Getenv("CLUSTER_ID"))
+}

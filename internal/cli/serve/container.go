@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,6 +23,15 @@ const (
 	secretsDir        = "etc/kafka/secrets"
 	containerData     = "var/lib/kafka/data"
 )
+
+// imageClusterID is the id with which the apache/kafka image formats if CLUSTER_ID is unset or empty.
+const imageClusterID = "5L6g3nShT-eMCtK--X86sw"
+
+// unsetIfEmpty are the variables for which the images' scripts take an empty value as none. Templates
+// leave such values. Any other empty variable is a setting with an empty value.
+var unsetIfEmpty = regexp.MustCompile(`^KAFKA_(LISTENERS|(CFG_)?ADVERTISED_LISTENERS|LOG_DIRS|SSL_(KEY|TRUST)STORE_FILENAME|SSL_(KEY|KEYSTORE|TRUSTSTORE)_CREDENTIALS)=$`)
+
+func countsAsUnset(variable string) bool { return unsetIfEmpty.MatchString(variable) }
 
 // initScriptsDir has the scripts that Bitnami's image runs before its first start.
 const initScriptsDir = "docker-entrypoint-initdb.d"
@@ -45,11 +55,14 @@ type container struct {
 }
 
 // adaptToContainer completes the settings of a server whose image is at root.
-func (s *settings) adaptToContainer(root string) (err error) {
+func (s *settings) adaptToContainer(root string) error {
 	if mounted := filepath.Join(root, mountedProperties); s.path == "" && !missing(mounted) {
-		s.path = mounted
-		if s.text, err = os.ReadFile(mounted); err != nil {
+		text, err := os.ReadFile(mounted)
+		if err != nil {
 			return fmt.Errorf("read the configuration: %w", err)
+		}
+		if len(bytes.TrimSpace(text)) > 0 || len(s.more) > 0 { // without any setting, the image has its defaults
+			s.path, s.text = mounted, text
 		}
 	}
 	if file, exists := (&bitnami{root: root}).mounted("server.properties"); exists && s.path == "" {
@@ -155,7 +168,9 @@ var secretFiles = map[string]string{
 	"ssl.truststore.credentials": "ssl.truststore.password",
 }
 
+// readSecrets replaces the variables of secretFiles by their settings.
 func (c container) readSecrets() error {
+	var overriding []config.Entry
 	for i, e := range c.more {
 		key, ok := secretFiles[e.Key]
 		if !ok {
@@ -164,12 +179,37 @@ func (c container) readSecrets() error {
 		value := filepath.Join(c.root, secretsDir, e.Value)
 		if strings.HasSuffix(key, ".password") {
 			data, err := config.ReadReferencedFile(value)
-			if err != nil { // it has the file's name, which may be a password given by mistake
+			switch {
+			case err != nil && !c.mayUseTLS():
+				continue // the server warns of the variable as an unknown setting
+			case err != nil: // it has the file's name, which may be a password given by mistake
 				return fmt.Errorf("%s must name a readable file in /%s", e.Where(), secretsDir)
 			}
 			value = strings.TrimRight(string(data), "\r\n")
 		}
 		c.more[i].Key, c.more[i].Value = key, value
+		if c.scriptExports(key) {
+			overriding = append(overriding, c.more[i])
+		}
+	}
+	for _, secret := range overriding {
+		c.more = slices.DeleteFunc(c.more, func(e config.Entry) bool {
+			return e.Key == secret.Key && e.File != secret.File && e.File != "--override"
+		})
 	}
 	return nil
+}
+
+func (c container) mayUseTLS() bool {
+	return slices.ContainsFunc([]string{"listeners", "advertised.listeners", "listener.security.protocol.map"}, func(key string) bool {
+		return strings.Contains(config.Upper(c.given[key].Value), config.SSL)
+	})
+}
+
+// scriptExports reports whether the images' scripts derive a setting of secretFiles. Their value then
+// replaces that of the setting's own variable.
+func (c container) scriptExports(key string) bool {
+	clientAuth := c.given["ssl.client.auth"].Value
+	isUsed := !strings.HasPrefix(key, "ssl.truststore.") || clientAuth == "required" || clientAuth == "requested"
+	return isUsed && strings.Contains(c.given["advertised.listeners"].Value, "SSL://")
 }

@@ -22,7 +22,11 @@ func inContainer(t *testing.T, files map[string]string, variables ...string) (se
 			t.Fatal(err)
 		}
 	}
-	s := settings{text: []byte(defaultProperties), ownDefaults: true, more: config.FromEnvironment(variables)}
+	t.Setenv(containerVariable, "true")
+	s := settings{text: []byte(defaultProperties), ownDefaults: true}
+	if err := s.readEnvironment(variables, "."); err != nil {
+		return s, err
+	}
 	err := s.adaptToContainer(".")
 	return s, err
 }
@@ -39,6 +43,13 @@ func TestContainerSettings(t *testing.T) {
 		{nil, "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://[::1]:19092", "listeners", "PLAINTEXT://:19092,CONTROLLER://localhost:9093"},
 		{nil, "", "ottla.log.levels", "kafka.network=DEBUG,root=WARN"},
 		{nil, "", "log.dir", containerData},
+		{nil, "KAFKA_LOG_DIRS=", "log.dir", containerData},
+		{nil, "KAFKA_LISTENERS=", "listeners", "PLAINTEXT://:9092,CONTROLLER://localhost:9093"},
+		{nil, "KAFKA_ADVERTISED_LISTENERS=", "advertised.listeners", "PLAINTEXT://localhost:9092"},
+		{nil, "KAFKA_SSL_KEYSTORE_FILENAME=", "ssl.keystore.location", ""},
+		{nil, "KAFKA_SSL_KEY_CREDENTIALS=", "ssl.key.password", ""},
+		{nil, "KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=", "ssl.endpoint.identification.algorithm", ""},
+		{files{mountedProperties: "\n"}, "", "listeners", "PLAINTEXT://:9092,CONTROLLER://localhost:9093"},
 		{nil, "KAFKA_LOG_DIR=/data", "log.dir", "/data"},
 		{files{"tmp/kafka-logs/meta.properties": ""}, "", "log.dir", "tmp/kafka-logs"},
 		{files{"tmp/kafka-logs/x": "", containerData + "/meta.properties": ""}, "", "log.dir", containerData},
@@ -68,9 +79,38 @@ func TestMountedFileIsNotTheBuiltInQuorum(t *testing.T) {
 }
 
 func TestMissingCredentialsFile(t *testing.T) {
-	_, err := inContainer(t, nil, "KAFKA_SSL_KEY_CREDENTIALS=hunter2")
+	_, err := inContainer(t, nil, "KAFKA_SSL_KEY_CREDENTIALS=hunter2", "KAFKA_ADVERTISED_LISTENERS=SSL://kafka:9092")
 	if err == nil || !strings.Contains(err.Error(), "KAFKA_SSL_KEY_CREDENTIALS") || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestCredentialsFileIsNotNeededWithoutTLS(t *testing.T) {
+	s, err := inContainer(t, nil, "KAFKA_SSL_KEY_CREDENTIALS=absent")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if cfg, err := config.Load(s.path, s.text, s.more...); err != nil || len(cfg.Unknown) != 1 {
+		t.Errorf("want a warning about the variable; got %v", err)
+	}
+}
+
+func TestFileInSecretsOverridesTheSettingsOwnVariable(t *testing.T) {
+	for advertised, want := range map[string]string{"SSL://kafka:9092": secretsDir + "/a.jks", "TLS://kafka:9092": "/b.jks"} {
+		s, err := inContainer(t, nil, "KAFKA_ADVERTISED_LISTENERS="+advertised, "KAFKA_SSL_KEYSTORE_FILENAME=a.jks", "KAFKA_SSL_KEYSTORE_LOCATION=/b.jks")
+		if text := string(formatProperties(s.more)); err != nil || !strings.Contains(text, "ssl.keystore.location="+want+"\n") {
+			t.Errorf("%s: got %v and\n%s", advertised, err, text)
+		}
+	}
+}
+
+func TestEmptyClusterIDIsTheImages(t *testing.T) {
+	t.Setenv("CLUSTER_ID", "")
+	for isContainer, want := range map[string]string{"true": "5L6g3nShT-eMCtK--X86sw", "": ""} {
+		t.Setenv(containerVariable, isContainer)
+		if got := (settings{}).formatClusterID(); got != want {
+			t.Errorf("%s=%s: got %q, want %q", containerVariable, isContainer, got, want)
+		}
 	}
 }
 
