@@ -12,6 +12,7 @@ var (
 	ErrObjectMissing    = errors.New("the object does not exist")
 	ErrObjectExists     = errors.New("the object exists already")
 	ErrObjectShort      = errors.New("the object is shorter than expected")
+	ErrObjectArchived   = errors.New("the object is in an archive storage class; restore it with the provider's tools, and exempt its prefix from the lifecycle rule")
 	ErrStoreDenied      = errors.New("the object store denies access")
 	ErrStoreThrottled   = errors.New("the object store throttles requests")
 	ErrDamagedInTransit = errors.New("the data was damaged in transit")

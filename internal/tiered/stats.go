@@ -49,7 +49,7 @@ func causeOf(err error) string {
 		return causeCredentials
 	case errors.Is(err, env.ErrDamagedInTransit):
 		return "checksum"
-	case errors.Is(err, env.ErrStoreDenied):
+	case errors.Is(err, env.ErrStoreDenied), errors.Is(err, env.ErrObjectArchived):
 		return causeDenied
 	case errors.Is(err, env.ErrStoreThrottled):
 		return causeThrottled

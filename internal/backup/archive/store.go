@@ -57,7 +57,7 @@ func retry[T any](a *Archive, request func(done func(T, error)), done func(T, er
 	attempt = func(n int) {
 		request(func(result T, err error) {
 			isFinal := err == nil || n == attempts-1
-			for _, lasting := range []error{env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrStoreDenied, env.ErrNoCredentials, errors.ErrUnsupported} {
+			for _, lasting := range []error{env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrObjectArchived, env.ErrStoreDenied, env.ErrNoCredentials, errors.ErrUnsupported} {
 				isFinal = isFinal || errors.Is(err, lasting)
 			}
 			if isFinal {

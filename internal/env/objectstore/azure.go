@@ -145,6 +145,8 @@ func classifyAzure(err error) error {
 		return env.ErrObjectMissing
 	case bloberror.HasCode(err, bloberror.BlobAlreadyExists, bloberror.ConditionNotMet):
 		return env.ErrObjectExists
+	case bloberror.HasCode(err, bloberror.BlobArchived, bloberror.BlobBeingRehydrated):
+		return env.ErrObjectArchived
 	case bloberror.HasCode(err, bloberror.ServerBusy):
 		return fmt.Errorf("%w: %w", env.ErrStoreThrottled, r)
 	case bloberror.HasCode(err, bloberror.MD5Mismatch):

@@ -30,7 +30,8 @@ var errStalled = errors.New("the object store stopped responding")
 // isFinal reports whether a retry would end with the same error in any store.
 func isFinal(err error) bool {
 	return slices.ContainsFunc([]error{
-		env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrNoCredentials, errRangeIgnored, errTooLarge, errors.ErrUnsupported,
+		env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrObjectArchived,
+		env.ErrNoCredentials, errRangeIgnored, errTooLarge, errors.ErrUnsupported,
 	}, func(final error) bool { return errors.Is(err, final) })
 }
 

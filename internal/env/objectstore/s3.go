@@ -132,6 +132,8 @@ func (s *s3) classify(err error) error {
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == "NoSuchKey":
 		return env.ErrObjectMissing
+	case r.Code == "InvalidObjectState": // with the status 403
+		return env.ErrObjectArchived
 	case r.StatusCode == http.StatusPreconditionFailed:
 		return env.ErrObjectExists
 	case r.StatusCode == http.StatusNotImplemented, r.Code == "NotImplemented":

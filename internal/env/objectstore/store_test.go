@@ -77,6 +77,7 @@ func TestS3ErrorsAreClassifiedAndOnlyTransientOnesRetried(t *testing.T) {
 	}{
 		{403, "AccessDenied", env.ErrStoreDenied, 1}, {503, "SlowDown", env.ErrStoreThrottled, 4}, {429, "TooMany", env.ErrStoreThrottled, 4},
 		{404, "NoSuchKey", env.ErrObjectMissing, 1}, {416, "InvalidRange", env.ErrObjectShort, 1},
+		{403, "InvalidObjectState", env.ErrObjectArchived, 1},
 	} {
 		var requests atomic.Int32
 		store := scripted(t, 0, func(w http.ResponseWriter, _ *http.Request) {
