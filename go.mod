@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla
 
 go 1.26.0
 
-toolchain go1.26.8
-
 // Java accepts certificates with negative serial numbers, so existing stores may hold them.
 godebug x509negativeserial=1
 

@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla/packaging
 
 go 1.26.4
 
-toolchain go1.26.8
-
 require (
 	github.com/google/go-containerregistry v0.22.1
 	github.com/goreleaser/nfpm/v2 v2.48.0

@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla/tools
 
 go 1.26.0
 
-toolchain go1.26.8
-
 tool (
 	github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	golang.org/x/vuln/cmd/govulncheck

@@ -22,7 +22,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: .ci/search "$MINUTES"
         timeout-minutes: 340 # before the job's limit, so that the findings are kept
         env:
@@ -49,5 +50,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: go tool -modfile=tools/go.mod govulncheck ./...

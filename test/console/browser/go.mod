@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla/test/console/browser
 
 go 1.26.0
 
-toolchain go1.26.8
-
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.23.1

@@ -2,8 +2,6 @@ module github.com/ottla-io/ottla/test/interop/clients
 
 go 1.26.0
 
-toolchain go1.26.8
-
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/ottla-io/ottla v0.0.0
