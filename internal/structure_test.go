@@ -122,7 +122,8 @@ coordinator/group/membership, coordinator/share < coordinator/sharepartition;
 NONE < security/jaas, security/principal, security/refresh;
 security/refresh < security/oauth;
 config < security/certs < security/oauth;
-env/awsauth, security/oauth, security/jaas, security/principal < security/sasl < security;
+config < security/kerberos;
+env/awsauth, security/kerberos, security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
 env < env/task < mirror;
@@ -216,7 +217,7 @@ var forbidden = []struct {
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/bind", "env/memnet", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "config", "env/real", "env/bind", "env/memnet", "observe/monitor", "observe/console", "strimzi", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "security/kerberos", "config", "env/real", "env/bind", "env/memnet", "observe/monitor", "observe/console", "strimzi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 
@@ -255,7 +256,7 @@ var dependencies = map[string]struct {
 	"golang.org/x/oauth2":                                  {[]string{"env/objectstore"}, "Google's credentials, without its storage SDK of 28 MB"},
 	"github.com/xdg-go/scram":                              {[]string{"security/sasl"}, "the SCRAM server"},
 	"github.com/go-jose/go-jose/v4":                        {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
-	"github.com/jcmturner/gokrb5/v8":                       {[]string{"security/sasl"}, "Kerberos"},
+	"github.com/jcmturner/gokrb5/v8":                       {[]string{"security/sasl", "security/kerberos"}, "Kerberos"},
 	"github.com/jcmturner/gofork":                          {[]string{"security/sasl"}, "the ASN.1 dialect of the Kerberos library"},
 }
 

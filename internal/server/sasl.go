@@ -86,6 +86,10 @@ func (*sasl) Authenticate(
 		return
 	}
 	reply, lifetime, err := conn.advanceLogin(req.AuthBytes)
+	if errors.Is(err, mechanisms.ErrTransient) {
+		conn.rejectLogin(err, func() { respond(nil) })
+		return
+	}
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new(conn.login.publicReason(err))
 		conn.rejectLogin(err, func() { respond(resp) })

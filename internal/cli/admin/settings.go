@@ -91,6 +91,7 @@ func (s *Settings) Options(seeds []string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
+	seeds = s.resolveSeeds(seeds)
 	opts := append(s.connectionOptions(seeds), login...)
 	opts = append(opts, kgo.Dialer(dial))
 	s.seeds = seeds

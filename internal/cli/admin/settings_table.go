@@ -41,6 +41,7 @@ type setting struct {
 // in the node's table. Tools name any other setting as ignored.
 var clientSettings = map[string]setting{
 	"bootstrap.servers":                  {allClients | Backup, "", anyText},
+	"client.dns.lookup":                  {allClients, "use_all_dns_ips", oneOf("use_all_dns_ips", canonicalLookup)},
 	"client.id":                          {allClients | Backup, "", anyText},
 	"connections.max.idle.ms":            {allClients, "540000", between(-1, math.MaxInt64)},
 	"default.api.timeout.ms":             {AdminClient | GroupConsumer, "60000", anyInt},

@@ -6,23 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/jcmturner/gokrb5/v8/client"
-	"github.com/jcmturner/gokrb5/v8/credentials"
 	"github.com/jcmturner/gokrb5/v8/gssapi"
-	"github.com/jcmturner/gokrb5/v8/iana/nametype"
 	"github.com/jcmturner/gokrb5/v8/keytab"
-	"github.com/jcmturner/gokrb5/v8/krberror"
-	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/spnego"
 	"github.com/jcmturner/gokrb5/v8/types"
 
-	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/kerberos"
 	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
@@ -32,74 +24,14 @@ func loadKeytab(options map[string]string) (_ *keytab.Keytab, err error) {
 	if path == "" || options["principal"] == "" {
 		return nil, errors.New("the JAAS configuration needs a Krb5LoginModule with the options keyTab and principal")
 	}
-	data, err := config.ReadReferencedFile(path)
-	if err != nil {
-		return nil, err
-	}
-	keys := keytab.New()
-	if keys.Unmarshal(data) != nil { // the error quotes the file
-		return nil, fmt.Errorf("%s is not a keytab", path)
-	}
-	return keys, nil
-}
-
-// assumeKeyVersion gives a version number that the keytab lacks to the principal's newest keys, as
-// Java does. ktutil and ktpass write whatever number they are told.
-func assumeKeyVersion(keys *keytab.Keytab, name types.PrincipalName, version int) {
-	type kind struct {
-		realm  string
-		cipher int32
-	}
-	best := map[kind]int{}
-	for i, e := range keys.Entries {
-		k := kind{e.Principal.Realm, e.Key.KeyType}
-		j, seen := best[k]
-		better := !seen || int(keys.Entries[j].KVNO) != version && (int(e.KVNO) == version || e.KVNO > keys.Entries[j].KVNO)
-		if better && slices.Equal(e.Principal.Components, name.NameString) {
-			best[k] = i
-		}
-	}
-	for _, i := range best {
-		keys.Entries[i].KVNO = uint32(version)
-	}
-}
-
-// missingVersion finds, in the library's error, the key version that the KDC has used.
-var missingVersion = regexp.MustCompile(`matching key not found in keytab.* kvno: (\d+)`)
-
-// logIn gets a ticket-granting ticket with the client's keytab.
-func logIn(c *client.Client) (*ticket, error) {
-	for retried := false; ; retried = true {
-		req, err := messages.NewASReqForTGT(c.Credentials.Domain(), c.Config, c.Credentials.CName())
-		if err != nil {
-			return nil, err
-		}
-		rep, err := c.ASExchange(c.Credentials.Domain(), req, 0)
-		if err == nil {
-			return &ticket{Ticket: rep.Ticket, key: rep.DecryptedEncPart.Key}, nil
-		}
-		m := missingVersion.FindStringSubmatch(err.Error())
-		if m == nil || retried {
-			return nil, err
-		}
-		version, _ := strconv.Atoi(m[1])
-		assumeKeyVersion(c.Credentials.Keytab(), c.Credentials.CName(), version)
-	}
+	return kerberos.LoadKeytab(path)
 }
 
 // kerberosLogin gets service tickets with a keytab or a ticket cache.
 type kerberosLogin struct {
 	options map[string]string
 	service string
-	tickets *refresh.Cache[ticket] // by host
-}
-
-// ticket is what a client needs to present a Kerberos ticket.
-type ticket struct {
-	messages.Ticket
-	key     types.EncryptionKey
-	owner   *credentials.Credentials
-	expires time.Time
+	tickets *refresh.Cache[kerberos.Ticket] // by host
 }
 
 // ticketWindow lets a ticket outlast an outage of the KDC for half its lifetime.
@@ -114,77 +46,61 @@ func gssapiClient(o Options, options map[string]string) (Client, error) {
 		return nil, err
 	}
 	backoff, maxBackoff := o.Settings.Millis("sasl.login.retry.backoff.ms"), o.Settings.Millis("sasl.login.retry.backoff.max.ms")
-	l.tickets = refresh.Open(o.Lease, fmt.Sprintf("%q %q %v %v", l.service, options, backoff, maxBackoff), refresh.Source[ticket]{
+	l.tickets = refresh.Open(o.Lease, fmt.Sprintf("%q %q %v %v", l.service, options, backoff, maxBackoff), refresh.Source[kerberos.Ticket]{
 		Dependency: refresh.KDC, Address: l.service + "/", Backoff: backoff, MaxBackoff: maxBackoff,
-		Fetch: func(_ context.Context, host string) (refresh.Item[ticket], error) {
-			t, err := l.fetch(host)
-			if e, ok := errors.AsType[krberror.Krberror](err); err != nil && (!ok || e.RootCause != krberror.NetworkingError) {
+		Fetch: func(ctx context.Context, host string) (refresh.Item[kerberos.Ticket], error) {
+			t, err := l.fetch(ctx, host)
+			if err != nil && !errors.Is(err, kerberos.ErrUnreachable) {
 				err = fmt.Errorf("%w: %w", refresh.ErrRefused, err)
 			}
-			return refresh.Item[ticket]{Value: t, RenewAt: ticketWindow.RenewAt(t.expires), Expires: t.expires}, err
+			return refresh.Item[kerberos.Ticket]{Value: t, RenewAt: ticketWindow.RenewAt(t.Expires), Expires: t.Expires}, err
 		},
 	})
 	return l.start, nil
 }
 
-// load reads the files, which may have been replaced. tgt is set if it comes from a ticket cache.
-func (l *kerberosLogin) load() (c *client.Client, tgt *ticket, err error) {
+// ticketSource returns a ticket-granting ticket.
+type ticketSource func(context.Context) (kerberos.Ticket, error)
+
+// load reads the files, which may have been replaced.
+func (l *kerberosLogin) load() (_ *kerberos.Config, _ ticketSource, err error) {
 	defer recoverMalformed(&err)
-	conf, err := loadKrb5Conf()
+	conf, err := kerberos.LoadConfig()
 	if err != nil {
 		return nil, nil, err
 	}
 	if l.options["keyTab"] == "" && strings.EqualFold(l.options["useTicketCache"], "true") {
 		path := cmp.Or(l.options["ticketCache"], os.Getenv("KRB5CCNAME"), fmt.Sprint("/tmp/krb5cc_", os.Getuid()))
-		cache, err := credentials.LoadCCache(strings.TrimPrefix(path, "FILE:"))
-		if err != nil {
-			return nil, nil, err
-		}
-		if c, err = client.NewFromCCache(cache, conf); err != nil {
-			return nil, nil, err
-		}
-		entry, _ := cache.GetEntry(ticketGrantingService(cache.DefaultPrincipal.Realm)) // NewFromCCache has found it
-		tgt = &ticket{key: entry.Key}
-		return c, tgt, tgt.Unmarshal(entry.Ticket)
+		tgt, err := kerberos.ReadCache(strings.TrimPrefix(path, "FILE:"))
+		return conf, func(context.Context) (kerberos.Ticket, error) { return tgt, nil }, err
 	}
 	keys, err := loadKeytab(l.options)
 	if err != nil {
 		return nil, nil, err
 	}
-	name, realm, _ := strings.Cut(l.options["principal"], "@")
-	return client.NewWithKeytab(name, cmp.Or(realm, conf.LibDefaults.DefaultRealm), keys, conf, client.DisablePAFXFAST(true)), nil, nil
-}
-
-func ticketGrantingService(realm string) types.PrincipalName {
-	return types.NewPrincipalName(nametype.KRB_NT_SRV_INST, "krbtgt/"+realm)
-}
-
-// fetch asks the KDC for a service ticket. The library's GetServiceTicket does not tell its expiry.
-func (l *kerberosLogin) fetch(host string) (_ ticket, err error) {
-	defer recoverMalformed(&err)
-	c, tgt, err := l.load()
+	account, err := conf.NewAccount(l.options["principal"], keys)
 	if err != nil {
-		return ticket{}, err
+		return nil, nil, fmt.Errorf("%s: %w", l.options["keyTab"], err)
 	}
-	defer c.Destroy()
-	home := c.Credentials.Domain()
-	if tgt == nil {
-		if tgt, err = logIn(c); err != nil {
-			return ticket{}, err
-		}
-	}
-	realm := cmp.Or(c.Config.ResolveRealm(host), home)
-	if realm != home {
-		if *tgt, err = exchangeTicket(c, *tgt, ticketGrantingService(realm), home); err != nil {
-			return ticket{}, err
-		}
-	}
-	return exchangeTicket(c, *tgt, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, l.service+"/"+host), realm)
+	return conf, account.LogIn, nil
 }
 
-func exchangeTicket(c *client.Client, tgt ticket, service types.PrincipalName, realm string) (ticket, error) {
-	_, rep, err := c.TGSREQGenerateAndExchange(service, realm, tgt.Ticket, tgt.key, false)
-	return ticket{rep.Ticket, rep.DecryptedEncPart.Key, c.Credentials, rep.DecryptedEncPart.EndTime}, err
+// fetch asks the KDC for a service ticket.
+func (l *kerberosLogin) fetch(ctx context.Context, host string) (_ kerberos.Ticket, err error) {
+	defer recoverMalformed(&err)
+	conf, logIn, err := l.load()
+	if err != nil {
+		return kerberos.Ticket{}, err
+	}
+	tgt, err := logIn(ctx)
+	if err != nil {
+		return kerberos.Ticket{}, err
+	}
+	t, err := conf.ServiceTicket(ctx, tgt, l.service, host)
+	if err == nil && isWeak(t.Key.KeyType) {
+		return kerberos.Ticket{}, errWeakSession
+	}
+	return t, err
 }
 
 // request returns an AP-REQ for a host, and its session key.
@@ -193,12 +109,12 @@ func (l *kerberosLogin) request(host string) (_ []byte, key types.EncryptionKey,
 	if err != nil {
 		return nil, key, err
 	}
-	token, err := spnego.NewKRB5TokenAPREQ(&client.Client{Credentials: t.owner}, t.Ticket, t.key, []int{gssapi.ContextFlagInteg}, nil)
+	token, err := spnego.NewKRB5TokenAPREQ(&client.Client{Credentials: t.Owner}, t.Ticket, t.Key, []int{gssapi.ContextFlagInteg}, nil)
 	if err != nil {
 		return nil, key, err
 	}
 	message, err := token.Marshal()
-	return message, t.key, err
+	return message, t.Key, err
 }
 
 // start asks for no AP-REP: the server's wrap token proves that it knows the session key.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jcmturner/gofork/encoding/asn1"
 	"github.com/jcmturner/gokrb5/v8/asn1tools"
@@ -16,15 +17,18 @@ import (
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/iana"
 	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
+	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/iana/flags"
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
+	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
-	"github.com/jcmturner/gokrb5/v8/service"
 	"github.com/jcmturner/gokrb5/v8/spnego"
 	"github.com/jcmturner/gokrb5/v8/types"
 
+	"github.com/ottla-io/ottla/internal/security/kerberos"
 	"github.com/ottla-io/ottla/internal/security/principal"
 )
 
@@ -40,13 +44,28 @@ var gssapiMechanism = mechanism{
 // noSecurityLayer is the offer, and the choice, of authentication without wrapping (RFC 4752).
 var noSecurityLayer = []byte{1, 0, 0, 0}
 
+// errWeakSession is the one Kerberos set-up that works only in Java: the library lacks the GSS tokens of these ciphers.
+var errWeakSession = errors.New("the KDC has issued a session key of the type RC4 or 3DES, and Ottla needs AES; enable AES for the service's account")
+
+func isWeak(cipher int32) bool {
+	return cipher == etypeID.RC4_HMAC || cipher == etypeID.DES3_CBC_SHA1_KD
+}
+
+func isAES(cipher int32) bool {
+	return cipher >= etypeID.AES128_CTS_HMAC_SHA1_96 && cipher <= etypeID.AES256_CTS_HMAC_SHA384_192
+}
+
+// replays serves all listeners, because one ticket is good for each of them.
+var replays kerberos.Replays
+
 func gssapiServer(o Options, options map[string]string) (Server, error) {
-	if _, err := loadKeytab(options); err != nil {
+	keys, err := loadKeytab(options)
+	if err != nil {
 		return nil, err
 	}
-	conf, err := loadKrb5Conf()
+	conf, err := kerberos.LoadConfig()
 	if errors.Is(err, fs.ErrNotExist) { // a server needs no KDC
-		conf, err = krb5config.New(), nil
+		conf, err = &kerberos.Config{Config: krb5config.New()}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -60,6 +79,11 @@ func gssapiServer(o Options, options map[string]string) (Server, error) {
 		return nil, fmt.Errorf("sasl.kerberos.principal.to.local.rules: %w", err)
 	}
 	name, realm, _ := strings.Cut(options["principal"], "@")
+	ciphers := kerberos.Ciphers(keys, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name), realm)
+	if name != "*" && !slices.ContainsFunc(ciphers, isAES) {
+		o.Log.Warn("The keytab has no AES key of the service, so Kerberos logins may fail; Ottla cannot use RC4 or 3DES session keys",
+			"principal", options["principal"], "keytab", options["keyTab"])
+	}
 	return func() ServerStep {
 		return (&gssapiExchange{options: options, service: name, realm: realm, defaults: &conf.LibDefaults, rules: rules}).step
 	}, nil
@@ -124,9 +148,8 @@ func (x *gssapiExchange) accept(message []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	assumeKeyVersion(keys, req.Ticket.SName, req.Ticket.EncPart.KVNO)
-	if ok, _, err := service.VerifyAPREQ(req, service.NewSettings(keys, service.DecodePAC(false), service.MaxClockSkew(x.defaults.Clockskew))); !ok {
-		return nil, cmp.Or(err, errors.New("the ticket is not valid"))
+	if err := x.verify(req, keys); err != nil {
+		return nil, err
 	}
 	// The name comes from the ticket. The library's is from the authenticator, whose realm the client chooses.
 	ticket, auth := req.Ticket.DecryptedEncPart, req.Authenticator
@@ -138,10 +161,34 @@ func (x *gssapiExchange) accept(message []byte) ([]byte, error) {
 	if len(auth.SubKey.KeyValue) > 0 {
 		x.key = auth.SubKey
 	}
+	if isWeak(x.key.KeyType) {
+		return nil, errWeakSession
+	}
 	if !types.IsFlagSet(&req.APOptions, flags.APOptionMutualRequired) {
 		return nil, nil
 	}
 	return mutualReply(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: int64(x.sequence)}, ticket.Key)
+}
+
+// verify decrypts and checks the ticket and the authenticator of a request.
+func (x *gssapiExchange) verify(req *messages.APReq, keys *keytab.Keytab) error {
+	kerberos.AssumeKeyVersion(keys, req.Ticket.SName, req.Ticket.EncPart.KVNO)
+	ok, err := req.Verify(keys, x.defaults.Clockskew, types.HostAddress{}, nil)
+	refusal, _ := errors.AsType[messages.KRBError](err)
+	if refusal.ErrorCode == errorcode.KRB_AP_ERR_BADADDR { // Kafka does not compare a ticket's addresses with the client's
+		ok, err = req.Verify(keys, x.defaults.Clockskew, req.Ticket.DecryptedEncPart.CAddr[0], nil)
+	}
+	switch {
+	case refusal.ErrorCode == errorcode.KRB_AP_ERR_TKT_NYV:
+		return fmt.Errorf("%w: %w", ErrTransient, err)
+	case !ok:
+		return cmp.Or(err, errors.New("the ticket is not valid"))
+	}
+	expires := req.Authenticator.CTime.Add(x.defaults.Clockskew).Add(time.Second) // CTime lacks the microseconds
+	if !replays.Add(req.EncryptedAuthenticator.Cipher, time.Now(), expires) {
+		return fmt.Errorf("%w: the Kerberos authenticator was presented before", ErrTransient)
+	}
+	return nil
 }
 
 // checkTicket checks what a ticket shows before it is decrypted: its service and its cipher.
@@ -151,7 +198,7 @@ func (x *gssapiExchange) checkTicket(t messages.Ticket) error {
 	switch {
 	case x.service != "*" && (name != x.service || x.realm != "" && t.Realm != x.realm):
 		return fmt.Errorf("the ticket is for %.100q, not for %s", name+"@"+t.Realm, x.options["principal"])
-	case (cipher == etypeID.RC4_HMAC || cipher == etypeID.DES3_CBC_SHA1_KD) && !x.defaults.AllowWeakCrypto:
+	case isWeak(cipher) && !x.defaults.AllowWeakCrypto:
 		return errors.New("the ticket is encrypted with RC4 or 3DES, which needs allow_weak_crypto in krb5.conf")
 	case restricted && !slices.Contains(x.defaults.PermittedEnctypeIDs, cipher):
 		return fmt.Errorf("permitted_enctypes in krb5.conf does not have the ticket's encryption type %d", cipher)

@@ -72,6 +72,10 @@ func ClaimedUser(err error) string {
 	return claim.user
 }
 
+// ErrTransient marks a failed login that the client should repeat. Clients give up after
+// SASL_AUTHENTICATION_FAILED, so the server closes the connection without a response.
+var ErrTransient = errors.New("the client must log in again")
+
 // Options configure one mechanism.
 type Options struct {
 	Mechanism   string

@@ -1,4 +1,4 @@
-package sasl
+package kerberos
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ includedir DIR/missing
 		}
 	}
 	t.Setenv("KAFKA_OPTS", "-Djava.security.krb5.conf="+filepath.Join(dir, "krb5.conf"))
-	c, err := loadKrb5Conf()
+	c, err := LoadConfig()
 	if err != nil || len(c.Realms) != 1 {
 		t.Fatalf("got %+v, %v", c, err)
 	}
@@ -58,11 +58,11 @@ func TestKrb5RealmFromSystemProperties(t *testing.T) {
 	for _, file := range []string{path, path + ".missing"} {
 		options := "-Djava.security.krb5.conf=" + file + " -Djava.security.krb5.realm=CORP.TEST"
 		t.Setenv("KAFKA_OPTS", options)
-		if _, err := loadKrb5Conf(); err == nil || !strings.Contains(err.Error(), "java.security.krb5.kdc") {
+		if _, err := LoadConfig(); err == nil || !strings.Contains(err.Error(), "java.security.krb5.kdc") {
 			t.Errorf("a realm without a KDC: got %v", err)
 		}
 		t.Setenv("KAFKA_OPTS", options+" -Djava.security.krb5.kdc=a.test:b.test")
-		c, err := loadKrb5Conf()
+		c, err := LoadConfig()
 		if err != nil || len(c.Realms) != 1 {
 			t.Fatalf("got %+v, %v", c, err)
 		}

@@ -1,4 +1,4 @@
-package sasl
+package kerberos
 
 import (
 	"cmp"
@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	krb5config "github.com/jcmturner/gokrb5/v8/config"
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 
 	"github.com/ottla-io/ottla/internal/config"
 )
@@ -24,20 +26,44 @@ var krb5Defaults = []string{
 	"proxiable", "renew_lifetime", "ticket_lifetime", "udp_preference_limit",
 }
 
+// krb5Switches are the truth values among them. As in Java, a value that is none counts as absent.
+var (
+	krb5Switches = []string{"allow_weak_crypto", "canonicalize", "dns_lookup_kdc", "forwardable", "noaddresses", "proxiable"}
+	truthValue   = regexp.MustCompile(`^(true|false|yes|no|[tfyn01])$`)
+)
+
+// defaultCiphers are Java's, and RC4 for the keytabs of old accounts. The library's lack SHA-2.
+const defaultCiphers = "aes256-cts-hmac-sha1-96 aes128-cts-hmac-sha1-96 aes256-cts-hmac-sha384-192 aes128-cts-hmac-sha256-128 arcfour-hmac-md5"
+
+// maxUDPPreference is the highest udp_preference_limit that counts.
+const maxUDPPreference = 32700
+
+// Config is a krb5.conf.
+type Config struct {
+	*krb5config.Config
+	capaths        map[trust][]string // the realms in between
+	keepsHostNames bool               // dns_canonicalize_hostname = false
+}
+
+type trust struct{ from, to string }
+
 // includedName matches the files that an includedir line reads.
 var includedName = regexp.MustCompile(`^(?:[\w-]+|[^.].*\.conf)$`)
 
 // krb5Conf merges a krb5.conf and the files that it includes, which the library would skip.
 type krb5Conf struct {
-	files             []string
-	defaults, domains []string            // lines; the first of a key counts
-	kdcs              map[string][]string // lines, by realm
+	files                            []string
+	defaults, domains                []string            // lines; the first of a key counts
+	kdcs                             map[string][]string // lines, by realm
+	capaths                          map[trust][]string
+	canonicalHosts, permittedCiphers string // the first values of dns_canonicalize_hostname and permitted_enctypes
 }
 
-func loadKrb5Conf() (*krb5config.Config, error) {
+// LoadConfig reads the krb5.conf that Kafka's JVM would read.
+func LoadConfig() (*Config, error) {
 	path, _ := config.SystemProperty("java.security.krb5.conf")
 	path = cmp.Or(path, os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf")
-	c := krb5Conf{kdcs: map[string][]string{}}
+	c := krb5Conf{kdcs: map[string][]string{}, capaths: map[trust][]string{}}
 	realm, _ := config.SystemProperty("java.security.krb5.realm")
 	kdcs, _ := config.SystemProperty("java.security.krb5.kdc")
 	if (realm == "") != (kdcs == "") {
@@ -53,7 +79,7 @@ func loadKrb5Conf() (*krb5config.Config, error) {
 	if err != nil && !errors.As(err, new(krb5config.UnsupportedDirective)) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return conf, nil
+	return &Config{conf, c.capaths, slices.Contains([]string{"false", "no"}, strings.ToLower(c.canonicalHosts))}, nil
 }
 
 // overrideRealm replaces the default realm and its KDCs. As in Java, colons separate the hosts.
@@ -96,7 +122,7 @@ func (c *krb5Conf) readFile(path string) error {
 		case value == "":
 			lastKey = key
 		default:
-			c.add(section, blocks, strings.ToLower(key), value)
+			c.add(section, blocks, key, value)
 		}
 	}
 	return err
@@ -119,13 +145,13 @@ func (c *krb5Conf) include(directive, path string) error {
 	return err
 }
 
-func (c *krb5Conf) add(section string, blocks []string, key, value string) {
-	switch {
-	case section == "libdefaults" && len(blocks) == 0 && slices.Contains(krb5Defaults, key):
-		if strings.HasSuffix(key, "_enctypes") {
-			value = strings.ReplaceAll(value, ",", " ")
-		}
-		c.defaults = append(c.defaults, key+" = "+value)
+func (c *krb5Conf) add(section string, blocks []string, name, value string) {
+	switch key := strings.ToLower(name); {
+	case section == "libdefaults" && len(blocks) == 0:
+		c.addDefault(key, value)
+	case section == "capaths" && len(blocks) == 1:
+		way := trust{blocks[0], name}
+		c.capaths[way] = append(c.capaths[way], strings.Fields(value)...)
 	case section == "domain_realm" && len(blocks) == 0:
 		c.domains = append(c.domains, key+" = "+value)
 	case section == "realms" && len(blocks) == 1 && key == "kdc":
@@ -135,10 +161,42 @@ func (c *krb5Conf) add(section string, blocks []string, key, value string) {
 	}
 }
 
+// addDefault turns an entry of [libdefaults] into one that the library takes.
+func (c *krb5Conf) addDefault(key, value string) {
+	switch {
+	case key == "dns_canonicalize_hostname":
+		c.canonicalHosts = cmp.Or(c.canonicalHosts, value)
+	case key == "udp_preference_limit":
+		limit, err := strconv.Atoi(value)
+		if err != nil || limit < 0 {
+			return
+		}
+		value = strconv.Itoa(min(limit, maxUDPPreference))
+	case slices.Contains(krb5Switches, key):
+		value = strings.ToLower(value)
+		if !truthValue.MatchString(value) {
+			return
+		}
+	case strings.HasSuffix(key, "_enctypes"):
+		value = strings.ReplaceAll(value, ",", " ")
+	}
+	if key == "permitted_enctypes" {
+		c.permittedCiphers = cmp.Or(c.permittedCiphers, value)
+	}
+	if slices.Contains(krb5Defaults, key) {
+		c.defaults = append(c.defaults, key+" = "+value)
+	}
+}
+
 // text returns one file for the library, in which the last value of a key counts. As in Java, a
 // realm without a kdc line is looked up in DNS by default.
 func (c *krb5Conf) text() string {
-	lines := slices.Concat(c.defaults, []string{"dns_lookup_kdc = true", "[libdefaults]"}, c.domains, []string{"", "[domain_realm]"})
+	ciphers := c.permittedCiphers
+	if !slices.ContainsFunc(strings.Fields(ciphers), func(name string) bool { return etypeID.EtypeSupported(name) != 0 }) {
+		ciphers = defaultCiphers // also for MIT's names of whole families, such as aes
+	}
+	defaults := []string{"default_tkt_enctypes = " + ciphers, "default_tgs_enctypes = " + ciphers, "dns_lookup_kdc = true", "[libdefaults]"}
+	lines := slices.Concat(c.defaults, defaults, c.domains, []string{"", "[domain_realm]"})
 	slices.Reverse(lines)
 	lines = append(lines, "[realms]")
 	for realm, kdcs := range c.kdcs {
