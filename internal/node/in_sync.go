@@ -14,8 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// A probe that has asked a leader waits this long, so that it passes on a broker that is in sync. Otherwise, each new
-// topic or leader would fail the next probe.
+// A probe that has asked a leader waits this long, so that it passes on a broker that is in sync. Otherwise, the
+// first probe would always fail.
 const (
 	probeWait = 500 * time.Millisecond
 	probeStep = 20 * time.Millisecond
@@ -31,6 +31,9 @@ type catchUp struct {
 	// min.insync.replicas, a follower joins at a high watermark that stands still while acks=1 writes go on.
 	targets map[followed]int64
 	asking  map[int32]bool // the leaders whose responses are due
+	// awaited holds the replicas that have yet to reach a target: all at the first probe, and later those that are seen
+	// outside the ISR. A new partition or leader thus neither fails a probe nor counts as progress.
+	awaited map[replicaID]bool
 	// lowestLag holds the replicas that were not in sync at the last probe. It is nil before the first.
 	lowestLag    map[storage.TopicPartition]lag
 	lastProgress time.Duration // monotonic
@@ -40,6 +43,11 @@ type catchUp struct {
 type followed struct {
 	fetcher.Leadership
 	topicID uuid.UUID
+}
+
+type replicaID struct {
+	topicID uuid.UUID
+	index   int
 }
 
 // lag counts the offsets that a replica lacks. Each field is negative until the leader has responded.
@@ -81,6 +89,7 @@ func (n *Node) probeReplicas() (shouldWait bool, err error) {
 	if c.lowestLag == nil {
 		c.targets = map[followed]int64{}
 		c.asking = map[int32]bool{}
+		c.awaited = n.assignedReplicas()
 	}
 	lagging, lags := n.laggingReplicas()
 	hasProgressed := c.update(lags)
@@ -99,6 +108,7 @@ func (n *Node) probeReplicas() (shouldWait bool, err error) {
 	c.done = true
 	c.lowestLag = nil
 	c.targets = nil
+	c.awaited = nil
 	return false, nil
 }
 
@@ -131,6 +141,18 @@ func lowerLag(a, b int64) int64 {
 	return min(a, b)
 }
 
+func (n *Node) assignedReplicas() map[replicaID]bool {
+	assigned := map[replicaID]bool{}
+	for t := range n.image().Topics.All() {
+		for i, p := range t.Partitions {
+			if p.HasReplica(n.cfg.NodeID) {
+				assigned[replicaID{t.ID, i}] = true
+			}
+		}
+	}
+	return assigned
+}
+
 // laggingReplicas returns the followers that are not in sync, with their lags, and asks for the targets that are
 // missing. It leaves out those that are offline or have no leader, and those that a reassignment is adding, since
 // the partition does not depend on them yet. The caller holds catchUp.mu.
@@ -142,10 +164,16 @@ func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[sto
 			if !p.HasReplica(id) || !p.HasLeader() || p.Leader == id || slices.Contains(p.AddingReplicas, id) {
 				continue
 			}
+			key, isInISR := replicaID{t.ID, i}, slices.Contains(p.ISR, id)
+			if isInISR && !n.catchUp.awaited[key] {
+				continue
+			}
 			tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
 			f := followed{fetcher.Leadership{TopicPartition: tp, Epoch: p.LeaderEpoch}, t.ID}
 			behind, isOffline := n.lagOf(f)
-			if isOffline || (behind.toTarget == 0 && slices.Contains(p.ISR, id)) {
+			isLagging := !isOffline && (behind.toTarget != 0 || !isInISR)
+			n.catchUp.awaited[key] = isLagging
+			if !isLagging {
 				continue
 			}
 			if behind.target < 0 {

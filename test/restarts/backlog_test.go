@@ -87,3 +87,17 @@ func TestInSyncPassesDespiteANewTopic(t *testing.T) {
 		return probe(t, follower, "/insyncz", "ready")
 	})
 }
+
+// One replica is stuck. A new topic before each probe is no progress, so the wait still ends.
+func TestInSyncGivesUpDespiteNewTopics(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "2000")
+	follower := c.Nodes[1]
+	at := restartBehind(t, c)
+	topics := 0
+	shop.Eventually(t, func() error {
+		topics++
+		expect(t, 0, fmt.Sprint("topics --create --replica-assignment 1:2 --topic new", topics, at), "")
+		return probe(t, follower, "/insyncz", "ready")
+	})
+}
