@@ -3,9 +3,15 @@ package real
 import (
 	"errors"
 	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // cachedBehindAStalledDisk returns a file that is in the page cache, while no read of its disk can begin.
@@ -49,4 +55,74 @@ func TestCachedRegionsAreSentWhileTheDiskIsStalled(t *testing.T) {
 		}
 		c.Close()
 	}
+}
+
+func TestProbeDuringAppends(t *testing.T) {
+	t.Run("temporary directory", func(t *testing.T) { probeDuringAppends(t, t.TempDir()) })
+	for _, kind := range []string{"xfs", "ext4"} {
+		t.Run(kind, func(t *testing.T) {
+			thorough.Only(t)
+			probeDuringAppends(t, mountNew(t, kind))
+		})
+	}
+}
+
+func probeDuringAppends(t *testing.T, dir string) {
+	const appendBytes, appends = 256 << 10, 256
+	f := limitedFile(t, New(Options{}), dir)
+	if !supportsProbe(f.fd) {
+		t.Skip("the directory is not on ext4, XFS or Btrfs")
+	}
+	f.disk.canProbe.Store(true)
+	if _, err := f.WriteAt(make([]byte, 1<<20), 0); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		b := make([]byte, appendBytes)
+		for at := int64(1 << 20); at < appends*appendBytes && err == nil; at += appendBytes {
+			f.Reserve(at, at+appendBytes)
+			_, err = f.WriteAt(b, at)
+		}
+		done <- err
+	}()
+	probes, misses := 0, 0
+	for ; len(done) == 0; probes++ {
+		if !f.isCached(0, 1<<20) {
+			misses++
+		}
+	}
+	if err := <-done; err != nil || misses > 0 {
+		t.Errorf("%d of %d probes have missed cached bytes; the appends have ended with %v", misses, probes, err)
+	}
+	if err := errors.Join(f.Sync(), unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED)); err != nil {
+		t.Fatal(err)
+	}
+	if f.isCached(16<<20, maxProbeBytes) {
+		t.Error("evicted bytes count as cached")
+	}
+	if f.endsBefore(appends*appendBytes-1) || !f.endsBefore(appends*appendBytes) {
+		t.Error("the probe mistakes the end of the file")
+	}
+}
+
+// mountNew returns an empty file system on a loop device.
+func mountNew(t *testing.T, kind string) string {
+	if _, err := exec.LookPath("mkfs." + kind); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root and mkfs." + kind)
+	}
+	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", `truncate -s 320M "$1" && mkfs.$0 -q "$1"`, kind, image).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
+		t.Skipf("cannot mount a loop device: %s", out)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
 }

@@ -6,3 +6,5 @@ package real
 func (f *osFile) isCached(_, _ int64) bool { return false }
 
 func supportsProbe(int) bool { return false }
+
+func writesBlockReads(int) bool { return false }

@@ -25,7 +25,9 @@ type disk struct {
 	contendedAt atomic.Int64
 	// canProbe is set if isCached works on the file system. The first file that is opened decides.
 	canProbe atomic.Bool
-	identify sync.Once
+	// writesBlockReads is set, at the same time, if the file system locks a whole file for each write.
+	writesBlockReads atomic.Bool
+	identify         sync.Once
 }
 
 // unlimited is the disk of all other paths.

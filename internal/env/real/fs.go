@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -25,7 +26,10 @@ func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 		return nil, err
 	}
 	open := &sharedFile{File: f, fd: int(f.Fd()), disk: d}
-	d.identify.Do(func() { d.canProbe.Store(d != &unlimited && supportsProbe(open.fd)) })
+	d.identify.Do(func() {
+		d.writesBlockReads.Store(d != &unlimited && writesBlockReads(open.fd))
+		d.canProbe.Store(d != &unlimited && supportsProbe(open.fd))
+	})
 	for class := range open.byClass {
 		open.byClass[class] = osFile{open, env.ReadClass(class)}
 	}
@@ -122,6 +126,24 @@ type sharedFile struct {
 	byClass [env.ConsumerReadIfCached + 1]osFile
 	// The position and the time of the latest write. The time is 0 before the first.
 	writtenFrom, writtenAt atomic.Int64
+	// writeMu is held during each write if disk.writesBlockReads is set, so that isCached can ask between two of them.
+	writeMu sync.RWMutex
+}
+
+// beginWrite takes a slot and, where it is needed, writeMu. It returns f, for use as defer f.beginWrite().endWrite().
+func (f *sharedFile) beginWrite() *sharedFile {
+	f.disk.writes.take()
+	if f.disk.writesBlockReads.Load() {
+		f.writeMu.Lock()
+	}
+	return f
+}
+
+func (f *sharedFile) endWrite() {
+	if f.disk.writesBlockReads.Load() {
+		f.writeMu.Unlock()
+	}
+	f.disk.writes.release()
 }
 
 func (f *osFile) Size() (int64, error) {
@@ -143,13 +165,13 @@ func (f *osFile) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func (f *osFile) WriteAt(b []byte, at int64) (int, error) {
-	defer f.disk.writes.take().release()
+	defer f.beginWrite().endWrite()
 	f.noteWrite(at)
 	return f.File.WriteAt(b, at)
 }
 
 func (f *osFile) Truncate(size int64) error {
-	defer f.disk.writes.take().release()
+	defer f.beginWrite().endWrite()
 	return f.File.Truncate(size)
 }
 

@@ -42,7 +42,7 @@ func datasync(f *osFile) error {
 
 // Reserve allocates blocks past the end of the file. They are invisible to readers.
 func (f *osFile) Reserve(from, to int64) {
-	defer f.disk.writes.take().release()
+	defer f.beginWrite().endWrite()
 	// An error is ignored. If the disk is full, the later write reports that.
 	_ = f.control(func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, from, to-from)
