@@ -103,7 +103,7 @@ kerr, uuid < replica/isr, replica/divergence < replica;
 metadata/registration < replica/isr;
 image, storage < replica/eventlog < replica;
 limits/budget < replica/sessioncache < replica;
-storage < replica/logcopy;
+protocol, storage < replica/logcopy;
 replica/logcopy < replica/unmirrored < replica;
 replica/logcopy, replica/throttle < replica/mover < replica;
 storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;

@@ -95,7 +95,7 @@ type fetchCall struct {
 	fromRepair bool
 	// offersStream marks a follower that may turn its session into a stream; see updateStream.
 	offersStream bool
-	// wantsNotices marks an Ottla broker. No other peer gets compaction notices.
+	// wantsNotices marks an Ottla broker. No other peer gets compaction notices, or the starts of leader epochs.
 	wantsNotices bool
 
 	positions     map[partitionKey]int // scratch space for dropRepeated
@@ -340,6 +340,9 @@ func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *
 	}
 	if r.Compaction != nil && c.wantsNotices {
 		p.SetCompactionNotice(*r.Compaction)
+	}
+	if r.EpochStarts != nil && c.wantsNotices {
+		p.SetEpochStarts(r.EpochStarts)
 	}
 	if r.Aborted != nil {
 		if aborted == nil {

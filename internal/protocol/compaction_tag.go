@@ -21,10 +21,6 @@ type CompactionNotice struct {
 	RemovedTo, GapsTo int64
 	// Damaged is set while the leader's log has damage that awaits its repair.
 	Damaged bool
-	// Unverified is set if compaction keeps the leader from checking the end of the follower's log. The follower
-	// must then truncate the records from VerifiedTo on that it does not know to be committed.
-	Unverified bool
-	VerifiedTo int64
 	// LogBytes is the size of the leader's log, or 0 if the leader does not say.
 	LogBytes int64
 	// CompactedTo is an offset below which no record supersedes a value in the response.
@@ -35,32 +31,26 @@ type CompactionNotice struct {
 }
 
 // The field has a byte of flags, the two offsets and, optionally, the size, followed by CompactedTo
-// and the stamp, and by VerifiedTo if Unverified is set. Later versions may append to it.
+// and the stamp. Later versions may append to it. The flag 4 must stay unused: with it, a leader of release 0.10.0
+// demands a truncation, which a follower ignores, and appends one more offset.
 const (
 	compactionNoticeBytes = 1 + 8 + 8
 	startOverFlag         = 1
 	damagedFlag           = 2
-	unverifiedFlag        = 4
 )
 
 // SetCompactionNotice adds the notice to a partition of a response of version 12 or later.
 func (m *FetchResponsePartitionData) SetCompactionNotice(n CompactionNotice) {
-	b := make([]byte, 1, compactionNoticeBytes+4*8)
+	b := make([]byte, 1, compactionNoticeBytes+3*8)
 	if n.StartOver {
 		b[0] = startOverFlag
 	}
 	if n.Damaged {
 		b[0] |= damagedFlag
 	}
-	if n.Unverified {
-		b[0] |= unverifiedFlag
-	}
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.RemovedTo)), uint64(n.GapsTo))
 	b = binary.BigEndian.AppendUint64(b, uint64(n.LogBytes))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.CompactedTo)), uint64(n.RemovalStamp))
-	if n.Unverified {
-		b = binary.BigEndian.AppendUint64(b, uint64(n.VerifiedTo))
-	}
 	m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: compactionTag, Value: b})
 }
 
@@ -69,7 +59,7 @@ func (m *FetchResponsePartitionData) CompactionNotice() (CompactionNotice, bool)
 	for _, tag := range m.UnknownTags {
 		if b := tag.Value; tag.Number == compactionTag && len(b) >= compactionNoticeBytes {
 			n := CompactionNotice{
-				StartOver: b[0]&startOverFlag != 0, Damaged: b[0]&damagedFlag != 0, Unverified: b[0]&unverifiedFlag != 0,
+				StartOver: b[0]&startOverFlag != 0, Damaged: b[0]&damagedFlag != 0,
 				RemovedTo: int64(binary.BigEndian.Uint64(b[1:])), GapsTo: int64(binary.BigEndian.Uint64(b[9:])),
 			}
 			if len(b) >= compactionNoticeBytes+8 {
@@ -78,9 +68,6 @@ func (m *FetchResponsePartitionData) CompactionNotice() (CompactionNotice, bool)
 			if len(b) >= compactionNoticeBytes+3*8 {
 				n.CompactedTo = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes+8:]))
 				n.RemovalStamp = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes+2*8:]))
-			}
-			if n.Unverified && len(b) >= compactionNoticeBytes+4*8 {
-				n.VerifiedTo = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes+3*8:]))
 			}
 			return n, n.RemovedTo >= 0 && n.GapsTo >= 0 && n.LogBytes >= 0 && n.CompactedTo >= 0
 		}

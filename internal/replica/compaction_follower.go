@@ -61,9 +61,6 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 	case !hasNotice && notice.StartOver:
 		return "this replica was behind for delete.retention.ms, and the leader has compacted the records that it lacks", nil
 	}
-	if err := p.dropUnverified(log, d); err != nil || d.Records == nil { // after the verdict, since a recopy keeps the whole old log
-		return "", err
-	}
 	if truncated, err := p.continueCopy(log, isInDoubt); truncated || err != nil {
 		d.Records = nil
 		return "", err

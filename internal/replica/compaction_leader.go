@@ -6,7 +6,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/replica/divergence"
 	"github.com/ottla-io/ottla/internal/storage/absence"
 )
 
@@ -77,7 +76,7 @@ func (p *Partition) needsCompactionNotice(log Log, f *Fetch, part *FetchPart) bo
 	if !f.isFollower() || !p.m.cfg.CoordinateCompaction {
 		return false
 	}
-	if part.Offset >= log.HighWatermark() && !p.isUnverified(log, f, part) {
+	if part.Offset >= log.HighWatermark() {
 		// After a crash, the high watermark starts from an old checkpoint, below what has been compacted.
 		h := log.CompactionHistory()
 		if part.Offset >= max(h.RemovedTo, h.GapsTo) || part.Offset >= log.EndOffset() || slices.Contains(p.state.ISR, f.ReplicaID) {
@@ -86,42 +85,6 @@ func (p *Partition) needsCompactionNotice(log Log, f *Fetch, part *FetchPart) bo
 	}
 	cfg := log.Config()
 	return f.Version >= firstTaggedFetchVersion && cfg.Tier == nil && (cfg.Compact || log.CompactionHistory().GapsTo > 0)
-}
-
-// isUnverified reports whether a follower may have uncommitted records where this log has a gap. A follower that
-// can be elected has every committed record, so it has none there. The caller holds mu for reading.
-func (p *Partition) isUnverified(log Log, f *Fetch, part *FetchPart) bool {
-	h := log.CompactionHistory() // it has only RemovedTo if Kafka has compacted the log
-	if !divergence.IsUnverified(part.Offset, part.LastFetchedEpoch, max(h.GapsTo, h.RemovedTo)) {
-		return false
-	}
-	p.isrMu.Lock()
-	defer p.isrMu.Unlock()
-	return p.leader.MayDiscard(f.ReplicaID, part.Offset)
-}
-
-// verifiedEnd is divergence.VerifiedEnd. It reads only the headers of batches. What it cannot read is no gap: the
-// follower may have the last good copy. Nor does the fetch fail, or one bad sector would stop the follower for good.
-func verifiedEnd(log Log, offset int64, lastEpoch int32) int64 {
-	end := divergence.VerifiedEnd(log, offset, lastEpoch, func(from, to int64) bool {
-		region, err := log.Read(from, 1, true, to)
-		defer region.Release()
-		return err != nil || region.Len > 0
-	})
-	if end < offset && hasKnownDamage(log) { // after the reads, which may have found it
-		return offset
-	}
-	return end
-}
-
-// hasKnownDamage includes the lost end of a segment, which a read skips without an error.
-func hasKnownDamage(log Log) bool {
-	for _, s := range log.Segments() {
-		if s.DamageLogged.Load() {
-			return true
-		}
-	}
-	return log.IsDamaged()
 }
 
 // noteFetchOfCompactedRange tells the log's tracker of a fetch for which needsCompactionNotice is true.

@@ -34,9 +34,10 @@
 //
 //   - Streaming sends records before the follower asks: stream*.go and package flow. It runs the two
 //     halves of a fetch apart, so fetch.go also has branches for pushOnly and confirmOnly. Skip those too.
+//   - A copy of a compacted log learns where each leader epoch began: logcopy/epoch_starts.go.
 //   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
-//   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go, unverified.go,
+//   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,
 //     recopy.go, damage.go, full_follower.go and package repair.
 //   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
 //   - Balancing throttles its own copies: balancer.go.

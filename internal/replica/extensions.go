@@ -5,6 +5,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
 	"github.com/ottla-io/ottla/internal/replica/isr"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
 // This file has every point at which the five steps of the protocol call one of Ottla's extensions. Each
@@ -116,9 +117,12 @@ func (p *Partition) beforeFollowerRead(log Log, f *Fetch, part *FetchPart) (need
 	return p.prepareVerdict(log, f, part)
 }
 
-// afterFollowerRead may add a notice that tells the follower to start over, and may propose to remove it from
-// the ISR. The caller holds mu for reading.
+// afterFollowerRead may add the starts of the records' leader epochs, and a notice that tells the follower to start
+// over. It may propose to remove the follower from the ISR. The caller holds mu for reading.
 func (p *Partition) afterFollowerRead(log Log, f *Fetch, part *FetchPart, r *FetchResult, needsNotice bool) {
+	if r.Records.Len > 0 {
+		r.EpochStarts = logcopy.EpochStarts(log, part.Offset, r.Records.Next, part.LastFetchedEpoch >= 0 || part.continues)
+	}
 	p.addVerdict(log, f, part, r, needsNotice)
 }
 

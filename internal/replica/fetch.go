@@ -114,6 +114,8 @@ type FetchResult struct {
 	// Compaction is set for a follower that is below the high watermark of a compacted log, and for
 	// one that may start over as it has asked.
 	Compaction *protocol.CompactionNotice
+	// EpochStarts is set for a follower that enters a leader epoch with Records; see logcopy.EpochStarts.
+	EpochStarts []byte
 
 	settled    bool  // reading the partition again is pointless until it changes; see Partition.isSettled
 	logEnd     int64 // the log end offset before the read

@@ -102,7 +102,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 func (p *Partition) appendFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (err error) {
 	if b := appendableBatches(d.Records, p.state.LeaderEpoch); len(b) > 0 {
 		// On a full disk, the leader's log start offset still applies, since it may free space.
-		if err = logcopy.Append(log, b); err == nil {
+		if err = logcopy.AppendFetched(log, b, d); err == nil {
 			p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
 		} else if !errors.Is(err, ErrDiskFull) {
 			return err

@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -183,5 +185,37 @@ func TestAFollowerBeginsInTheMiddleOfABatch(t *testing.T) {
 	p.expectLog(t, 3, 9, 9)
 	if err := p.AppendAsFollower(0, 9, answerOf(9, 3, leaderBatch(5, 0, 5))); err == nil {
 		t.Error("a batch that is there already was taken")
+	}
+}
+
+// A leader of release 0.10.0 sets the flag 4 in its notice, and names an offset to which the follower must truncate.
+func TestFollowerIgnoresADemandToTruncate(t *testing.T) {
+	_, p := following(t)
+	must(t, p.AppendAsFollower(0, 0, answerOf(0, 0, leaderBatch(0, 0, 1), leaderBatch(1, 0, 2))))
+	for _, records := range [][]byte{nil, leaderBatch(3, 0, 1)} {
+		d := answerOf(3, 0, records)
+		d.SetCompactionNotice(protocol.CompactionNotice{GapsTo: 3})
+		d.UnknownTags[0].Value[0] |= 4
+		d.UnknownTags[0].Value = binary.BigEndian.AppendUint64(d.UnknownTags[0].Value, 1)
+		must(t, p.AppendAsFollower(0, 3, d))
+	}
+	p.expectLog(t, 0, 3, 4)
+}
+
+// The starts come from another broker, so none may contradict a batch, or lie beyond what the follower appends.
+func TestFollowerAdoptsOnlyTheStartsInItsGaps(t *testing.T) {
+	w, p := following(t)
+	w.replay(change(1, 2, 2))
+	w.replay(change(1, 2, 2))
+	d := answerOf(20, 0, leaderBatch(0, 0, 3), leaderBatch(9, 2, 1), leaderBatch(15, 3, 1)) // epoch 3 is not known here yet
+	d.SetEpochStarts([]byte("0\n1\nnonsense\n"))
+	if err := p.AppendAsFollower(2, 0, d); err == nil || p.Log().EndOffset() != 0 {
+		t.Errorf("with invalid starts, the log ends at %d, and the error is %v", p.Log().EndOffset(), err)
+	}
+	d.UnknownTags = nil
+	d.SetEpochStarts([]byte("0\n4\n0 0\n1 2\n2 7\n3 12\n"))
+	must(t, p.AppendAsFollower(2, 0, d))
+	if got := fmt.Sprint(p.Log().EpochsBetween(0, 100)); got != "[{0 0} {2 7}]" {
+		t.Errorf("the epochs are %s, want epoch 0 from 0 on and epoch 2 from 7 on", got)
 	}
 }

@@ -16,7 +16,6 @@ type healing struct {
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
 	// leader's high watermark, or notBehind or copyingFromEmpty.
 	behindSinceMs    atomic.Int64
-	verifiedEpoch    atomic.Int32                     // the last leader epoch in which dropUnverified has run, plus one
 	startOverRequest atomic.Pointer[StartOverRequest] // see RequestStartOver
 	recopy           atomic.Pointer[recopy]           // set while an old log is set aside; changed under Partition.mu
 }
@@ -41,17 +40,8 @@ func (p *Partition) prepareVerdict(log Log, f *Fetch, part *FetchPart) (needsNot
 // addVerdict tells a follower whose log may have missed a deletion (compaction_leader.go) or be damaged
 // (damage.go) whether to start over.
 func (p *Partition) addVerdict(log Log, f *Fetch, part *FetchPart, r *FetchResult, needsNotice bool) {
-	// Even a response without records would raise the follower's high watermark over unverified records.
-	verifiedTo := part.Offset
-	if needsNotice && p.isUnverified(log, f, part) {
-		verifiedTo = verifiedEnd(log, part.Offset, part.LastFetchedEpoch)
-	}
-	isUnverified := verifiedTo < part.Offset
-	if isUnverified || (needsNotice && r.Records.Len > 0) {
+	if needsNotice && r.Records.Len > 0 {
 		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
-		r.Compaction.Unverified = isUnverified
-		r.Compaction.VerifiedTo = verifiedTo
-		r.Compaction.StartOver = r.Compaction.StartOver && r.Records.Len > 0 // the follower acts on it only with records
 	}
 	if r.Records.Len > 0 && part.Offset < r.HighWatermark && !part.continues {
 		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
@@ -67,11 +57,8 @@ func (p *Partition) needsToStartOver(log Log, offset int64, d *protocol.FetchRes
 	if request := p.grantedStartOver(p.state.LeaderEpoch, d); request != nil {
 		return request, nil
 	}
-	if !p.m.cfg.CoordinateCompaction || log.EndOffset() != offset {
+	if !p.m.cfg.CoordinateCompaction || log.EndOffset() != offset || !p.mayBeCompacted(log, d) {
 		return nil, nil
-	}
-	if !p.mayBeCompacted(log, d) {
-		return nil, p.dropUnverified(log, d)
 	}
 	reason, err := p.checkHistory(log, d)
 	if reason == "" {

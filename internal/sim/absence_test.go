@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ type tableRun struct {
 	topic    string // workloadTopic unless a test sets it
 	sequence int32
 	serial   int
+	warnings []string // the lines of level WARN and above, with their attributes
 }
 
 const tableProducer = 7
@@ -43,12 +45,13 @@ func newTableRun(t *testing.T, seed uint64, topicConfigs []string, settings ...s
 		"log.cleaner.backoff.ms=200", "log.cleaner.io.buffer.size=4096", "transaction.partition.verification.enable=false",
 		"log.segment.delete.delay.ms=10",
 	}, settings...)
-	c, err := NewClusterOf(seed, envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)},
+	r := &tableRun{t: t}
+	c, err := NewClusterOf(seed, envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0), OnLog: r.noteWarning},
 		Layout{Controllers: 1, Brokers: 3, Settings: settings})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}
+	r.workloadRun = &workloadRun{Cluster: c}
 	t.Cleanup(func() {
 		for _, stop := range r.stops {
 			stop()
@@ -58,6 +61,17 @@ func newTableRun(t *testing.T, seed uint64, topicConfigs []string, settings ...s
 	r.must(c.createTopic(workloadTopic, 1, 3, topicConfigs...))
 	r.awaitInSync()
 	return r
+}
+
+func (r *tableRun) noteWarning(line slog.Record) {
+	if line.Level < slog.LevelWarn {
+		return
+	}
+	text := line.Message
+	for attr := range line.Attrs {
+		text += " " + attr.String()
+	}
+	r.warnings = append(r.warnings, text)
 }
 
 func (r *tableRun) topicName() string { return cmp.Or(r.topic, workloadTopic) }

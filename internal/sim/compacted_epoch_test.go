@@ -1,18 +1,19 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/env"
-	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
 )
 
 // The first leader returns with an uncommitted value at the offset where the second leader's epoch began. The third
@@ -35,9 +36,8 @@ func TestUncommittedRecordInAGapOfTheLeader(t *testing.T) {
 				r.Heal(first.name, second.name)
 				r.Restart(third)
 				r.await("the copy", func() bool { return len(r.newestImage().Topics.Partition(workloadTopic, 0).ISR) == 2 })
-				if r.logOf(third).EpochAt(1) == r.logOf(second).EpochAt(1) {
-					t.Fatal("inconclusive: the copy knows where the second epoch began")
-				}
+				r.expectGap(third, 1)
+				r.expectSameEpochs(third, second)
 				r.must(r.Shutdown(second))
 				r.throttleLeader(third, rate)
 				r.Restart(first)
@@ -55,131 +55,162 @@ func TestUncommittedRecordInAGapOfTheLeader(t *testing.T) {
 	}
 }
 
-// A follower returns without its high watermark, and gets no records. If the leader's disk died now, it would have
-// the only copy of each value.
-func TestUnverifiedFollowerKeepsWhatTheLeaderHas(t *testing.T) {
-	if end := endAfterReturn(t, func(*tableRun, *Member) {}); end != 3 {
-		t.Errorf("the follower's log ends at %d, want 3: only its last record is in a gap of the leader", end)
-	}
-}
-
-func TestUnverifiedFollowerKeepsWhatTheLeaderCannotRead(t *testing.T) {
-	for name, damage := range map[string]func(*tableRun, *Member){
-		"I/O errors": func(_ *tableRun, m *Member) { m.machine.Disk().SetFaults(envsim.DiskFaults{ReadError: 1}) },
-		"a batch that ends beyond its file": func(r *tableRun, m *Member) {
-			r.editFile(m, r.segmentFile(m, 0)+".log", flipBit(0, 9, 1))
-		},
-	} {
-		for _, repair := range []string{"true", "false"} {
-			if end := endAfterReturn(t, damage, "ottla.log.repair.enable="+repair); end != 4 {
-				t.Errorf("%s, repair=%s: the follower's log ends at %d, want 4: it has the only readable copy", name, repair, end)
-			}
+// The second leader compacts, and then moves its replica to its other log directory, before the first returns.
+func TestUncommittedRecordInAGapOfAMovedLog(t *testing.T) {
+	for _, coordination := range []string{"true", "false"} {
+		r := newTableRun(t, 1, append([]string{"min.insync.replicas=1"}, eagerCompaction...), "ottla.compaction.coordination.enable="+coordination)
+		watch := newInvariantChecker(r.Cluster)
+		first, second, third := r.roles()
+		r.do(func(a *actor) { r.put(a, "key", "acknowledged", false) })
+		r.must(r.Shutdown(third))
+		r.Cut(first.name, second.name)
+		r.appendUncommitted(first, "key")
+		r.Kill(first)
+		r.traffic(15 * time.Second)
+		r.Heal(first.name, second.name)
+		r.expectGap(second, 1)
+		target := firstDir
+		if strings.HasPrefix(r.logOf(second).Dir(), firstDir) {
+			target = secondDir
 		}
+		second.machine.Do("move", func() { r.must(second.node.Replicas().MoveTo(replica.TopicPartition{Topic: workloadTopic}, target)) })
+		r.await("the move", func() bool { return strings.HasPrefix(r.logOf(second).Dir(), target) })
+		r.Restart(first)
+		r.Restart(third)
+		r.awaitInSync()
+		r.must(watch.err)
+		r.must(r.compareTables())
+		r.expectSameEpochs(first, second)
 	}
 }
 
-// A later batch of the same epoch proves that the leader has had the follower's records.
-func TestGapWithinAnEpochNeedsNoTruncation(t *testing.T) {
-	r, away := returnToGap(t, func(r *tableRun, _ *Member) {
-		r.do(func(a *actor) { r.put(a, "later", "acknowledged", false) })
-	}, func(*tableRun, *Member) {})
-	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
-		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
-	}
-}
-
-func TestUnverifiedFollowerSavesWhatTheLeaderHasLost(t *testing.T) {
-	r, away := returnToGap(t, func(*tableRun, *Member) {}, func(r *tableRun, m *Member) {
-		file := r.segmentFile(m, 0)
-		r.whileDown(m, func() { r.editFile(m, file+".log", func(b []byte) []byte { return b[:batchStart(b, 1)] }) })
-	})
-	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 1 || !slices.Equal(saved, []int64{1, 2, 3}) {
-		t.Errorf("the follower's log ends at %d, and it has saved %v, want 1 and the other three records", end, saved)
-	}
-}
-
-func TestUnverifiedFollowerWaitsForSpace(t *testing.T) {
-	r, away := returnToGap(t, func(r *tableRun, away *Member) {
-		(&diskRun{tableRun: r}).leaveFree(1<<20, away)
-	}, func(*tableRun, *Member) {}, "ottla.log.disk.reserve.bytes=2000000")
-	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
-		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
-	}
-	(&diskRun{tableRun: r}).leaveFree(1<<30, away)
-	r.RunFor(30 * time.Second)
-	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 3 || !slices.Equal(saved, []int64{3}) {
-		t.Errorf("with space, the follower's log ends at %d, and it has saved %v, want 3 and its last record", end, saved)
-	}
-}
-
-func TestUnverifiedFollowerKeepsWhatItCannotSave(t *testing.T) {
-	r, away := returnToGap(t, func(r *tableRun, away *Member) {
-		r.editFile(away, path.Join(firstDir, workloadTopic+"-0", "00000000000000000000.log"), func(b []byte) []byte {
-			b[len(b)-2] ^= 1
-			return b
-		})
-	}, func(*tableRun, *Member) {}, "ottla.log.repair.enable=false")
-	if end, saved := r.logOf(away).EndOffset(), r.savedOffsets(away); end != 4 || len(saved) > 0 {
-		t.Errorf("the follower's log ends at %d, and it has saved %v, want 4 and nothing", end, saved)
-	}
-}
-
-// savedOffsets returns the base offsets of the batches in a replica's *.unverified files.
-func (r *tableRun) savedOffsets(m *Member) (offsets []int64) {
-	dir := r.logOf(m).Dir()
-	entries, err := m.machine.FS().ReadDir(dir)
-	r.must(err)
-	for _, e := range entries {
-		if path.Ext(e.Name()) != ".unverified" {
-			continue
-		}
-		data, err := env.ReadFile(m.machine.FS(), path.Join(dir, e.Name()))
-		r.must(err)
-		for len(data) > 0 {
-			batch, rest, err := record.NextStored(data)
-			r.must(err)
-			r.must(batch.CheckCRC())
-			offsets = append(offsets, batch.BaseOffset())
-			data = rest
-		}
-	}
-	return offsets
-}
-
-// endAfterReturn returns how many of its four records such a follower keeps.
-func endAfterReturn(t *testing.T, damageLeader func(*tableRun, *Member), settings ...string) int64 {
-	r, away := returnToGap(t, func(*tableRun, *Member) {}, damageLeader, settings...)
-	return r.logOf(away).EndOffset()
-}
-
-// returnToGap stops a follower that has four records, and passes it to onceAway. Before it returns, the leader epoch
-// ends, and the new leader's cleaner removes the second and the fourth record.
-func returnToGap(t *testing.T, onceAway, damageLeader func(*tableRun, *Member), settings ...string) (*tableRun, *Member) {
-	configs := append([]string{"leader.replication.throttled.replicas=*"}, eagerCompaction...)
-	r := newTableRun(t, 1, configs, append(settings, "ottla.replica.streaming.enable=false")...)
-	first, second, away := r.roles()
-	r.whileDown(away, func() { r.must(r.configure(away, "log.cleaner.backoff.ms=999999")) })
-	r.RunFor(5 * time.Second)
+// A leader is killed just after an acknowledged write. While it is away, a tombstone and compaction erase the value,
+// and the leader changes again. No log has diverged.
+func TestErasedValueStaysInNoFile(t *testing.T) {
+	r := newTableRun(t, 1, append([]string{"min.insync.replicas=1"}, eagerCompaction...))
+	first, _, _ := r.roles()
+	r.do(func(a *actor) { r.put(a, "key", "secret", false) })
+	r.Kill(first)
+	r.do(func(a *actor) { r.put(a, "key", "", false) })
+	r.traffic(3 * time.Second)
+	second, _, _ := r.roles()
+	r.expectGap(second, 0)
+	r.whileDown(second, func() { r.traffic(3 * time.Second) })
+	r.Restart(first)
 	r.awaitInSync()
-	r.do(func(a *actor) {
-		for _, key := range []string{"a", "traffic", "b", "traffic"} {
-			r.put(a, key, "acknowledged", false)
+	r.traffic(5 * time.Second)
+	r.must(r.compareTables())
+	r.expect(r.raised(condition.RecopyingReplica) == 0, "a replica has copied the whole log again")
+	r.expect(!r.hasWarned("records"), "a broker has warned of records: %q", r.warnings)
+	for _, m := range r.Brokers() {
+		for _, name := range m.machine.Disk().Files() {
+			data, err := m.machine.Disk().ReadFile(name)
+			r.expect(err == nil && !bytes.Contains(data, []byte("secret")), "%s of %s has the erased value (%v)", name, m.name, err)
+		}
+	}
+}
+
+// A replica is stopped cleanly. Compaction removes all of its last epoch, and a broker that has never had those
+// batches becomes the leader.
+func TestEpochThatWasCompactedAwayIsNoDivergence(t *testing.T) {
+	r := newTableRun(t, 1, append([]string{"min.insync.replicas=1"}, eagerCompaction...))
+	first, _, _ := r.roles()
+	r.do(func(a *actor) { r.put(a, "kept", "value", false) })
+	r.must(r.Shutdown(first))
+	second, a, b := r.roles()
+	third := map[bool]*Member{true: b, false: a}[a == first]
+	r.do(func(a *actor) { r.put(a, "traffic", "of the second epoch", false) })
+	r.RunFor(time.Second)
+	r.must(r.Shutdown(second))
+	r.traffic(5 * time.Second)
+	r.expectGap(third, 1)
+	r.Restart(first)
+	r.await("the copy", func() bool { return len(r.partitionState().ISR) == 2 })
+	r.must(r.Shutdown(third))
+	r.Restart(second)
+	r.await("the return", func() bool { return len(r.partitionState().ISR) == 2 })
+	r.expect(!r.hasWarned("committed records"), "a broker has warned of lost records: %q", r.warnings)
+	r.expectSameEpochs(first, second)
+}
+
+// A replica that has missed a deletion copies the whole log again, and is then killed.
+func TestRecopyAndRecoveryKeepTheEpochStarts(t *testing.T) {
+	r := newTableRun(t, 1, append([]string{"min.insync.replicas=1"}, eagerCompaction...), "ottla.compaction.hold.ms=0")
+	first, _, away := r.roles()
+	r.missDeletion(away)
+	r.whileDown(first, func() { r.traffic(3 * time.Second) })
+	r.Restart(away)
+	r.awaitInSync()
+	r.expect(r.raised(condition.RecopyingReplica) > 0, "inconclusive: no replica has copied the log again")
+	leader, _, _ := r.roles()
+	r.expectGap(away, r.logOf(leader).LatestEpochStart())
+	r.expectSameEpochs(away, leader)
+	r.Kill(away)
+	r.must(away.machine.Disk().RemoveFile(path.Join(path.Dir(r.logOf(away).Dir()), "recovery-point-offset-checkpoint")))
+	r.Restart(away)
+	r.awaitInSync()
+	r.expectSameEpochs(away, leader)
+}
+
+// Release 0.10.0 has left such files.
+func TestUnverifiedFilesStayAndAreNamedOnce(t *testing.T) {
+	r := newTableRun(t, 1, eagerCompaction)
+	_, m, _ := r.roles()
+	files := []string{r.segmentFile(m, 0) + ".log.1.unverified", r.segmentFile(m, 0) + ".log.2.unverified"}
+	r.whileDown(m, func() {
+		for _, file := range files {
+			r.must(m.machine.Disk().WriteFile(file, []byte("records"), 0o644))
 		}
 	})
-	checkpoint := path.Join(path.Dir(r.logOf(away).Dir()), "replication-offset-checkpoint")
-	r.whileDown(away, func() {
-		r.must(away.machine.FS().RemoveAll(checkpoint))
-		onceAway(r, away)
-		r.traffic(time.Second)
-		r.whileDown(first, func() {})
-		r.RunFor(5 * time.Second)
-		r.traffic(5 * time.Second)
-		r.throttleLeader(second, "0")
-		r.must(r.Shutdown(first))
-		damageLeader(r, second)
-	})
-	r.RunFor(10 * time.Second)
-	return r, away
+	r.traffic(3 * time.Second)
+	named := slices.DeleteFunc(slices.Clone(r.warnings), func(line string) bool { return !strings.Contains(line, ".unverified") })
+	r.expect(len(named) == 1 && strings.Contains(named[0], "deleted values"), "the warnings are %q", r.warnings)
+	for _, file := range files {
+		_, err := m.machine.Disk().ReadFile(file)
+		r.expect(err == nil && strings.Contains(named[0], file), "%s is gone or not named: %v", file, err)
+	}
+}
+
+// A mirror's leader begins its epoch at its log end, and the next batch of a compacted source may lie beyond a gap.
+// Those records are above the high watermark, so the followers get no compaction notice.
+func TestFollowersOfAMirrorLearnAnEpochThatBeginsInAGap(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode("log.cleaner.backoff.ms=200"), Layout{Controllers: 1, Brokers: 3, Settings: []string{"default.replication.factor=3"}})
+	r.must(r.src.createTopic("t", 1, 1, eagerCompaction...))
+	r.produce(r.src, "t", "kept=value")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	r.cutLink()
+	for range 10 {
+		r.produce(r.src, "t", "key=value")
+		r.RunFor(400 * time.Millisecond)
+	}
+	state := func() *image.Partition { return r.dst.newestImage().Topics.Partition("t", 0) }
+	r.must(r.dst.Shutdown(r.dst.broker(state().Leader)))
+	r.HealAll()
+	r.await(func() error { return r.sameTable("t") })
+	r.expect(len(state().ISR) == 2, "inconclusive: the ISR is %v", state().ISR)
+	for _, id := range state().ISR {
+		log := r.dst.broker(id).node.Logs().Log(replica.TopicPartition{Topic: "t"})
+		r.expect(batchFrom(log, 1).BaseOffset() > 1, "inconclusive: broker %d has no gap", id)
+		r.expect(log.LatestEpochStart() == 1, "broker %d has the last epoch from %d on, want 1", id, log.LatestEpochStart())
+	}
+}
+
+func (r *tableRun) expectGap(m *Member, offset int64) {
+	r.t.Helper()
+	r.expect(batchFrom(r.logOf(m), offset).BaseOffset() > offset, "inconclusive: %s still has the batch at offset %d", m.name, offset)
+}
+
+// expectSameEpochs compares the leader epochs of all offsets that both replicas have.
+func (r *tableRun) expectSameEpochs(a, b *Member) {
+	r.t.Helper()
+	end := min(r.logOf(a).EndOffset(), r.logOf(b).EndOffset())
+	got, want := r.logOf(a).EpochsBetween(0, end), r.logOf(b).EpochsBetween(0, end)
+	r.expect(slices.Equal(got, want), "%s has the epoch starts %v, but %s has %v", a.name, got, b.name, want)
+}
+
+func (r *tableRun) hasWarned(text string) bool {
+	return slices.ContainsFunc(r.warnings, func(line string) bool { return strings.Contains(line, text) })
 }
 
 // appendUncommitted gives a record to a leader that is cut off from a follower in its ISR.

@@ -177,30 +177,11 @@ func (c *invariantChecker) checkFollower(m *Member, p *replica.Partition) error 
 		return nil
 	}
 	followerEpoch, leaderEpoch := p.Log().EpochAt(last), leaderReplica.Log().EpochAt(last)
-	if followerEpoch != leaderEpoch && !isDatedLate(m, p.Log(), leaderReplica.Log(), last) && !isDatedLate(l, leaderReplica.Log(), p.Log(), last) {
+	if followerEpoch != leaderEpoch {
 		return fmt.Errorf("invariant 10: %s has a committed record of epoch %d at offset %d of %s, but its leader %s has epoch %d",
 			m.name, followerEpoch, last, p.Name(), l.name, leaderEpoch)
 	}
 	return nil
-}
-
-// isDatedLate reports whether a member's log has an earlier epoch at an offset than another, only because it was
-// copied after compaction. Neither may have a record there, and the copy's next batch must make up for it. The copy
-// must also know of its gap, or it would trust that epoch as a leader.
-func isDatedLate(m *Member, log, other replica.Log, offset int64) bool {
-	epoch := other.EpochAt(offset)
-	if log.EpochAt(offset) >= epoch || !isInGap(log, offset) || !isInGap(other, offset) {
-		return false
-	}
-	next := batchFrom(log, offset)
-	knowsGap := offset < log.CompactionHistory().GapsTo || !m.cfg.Bool("ottla.compaction.coordination.enable")
-	return knowsGap && next != nil && next.LeaderEpoch() >= epoch
-}
-
-// isInGap reports whether compaction has removed the batch at an offset.
-func isInGap(log replica.Log, offset int64) bool {
-	b := batchFrom(log, offset)
-	return b != nil && b.BaseOffset() > offset
 }
 
 // batchFrom returns the batch that holds an offset, or else the next one. It returns nil if none is readable.

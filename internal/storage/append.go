@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
@@ -222,22 +223,23 @@ func explainRecordErrors(err error, o record.ValidateOptions, tp TopicPartition)
 // AppendAsFollower appends batches that already carry their offsets and epochs. If any batch is
 // invalid, it appends none. The offsets must not be below the log end offset. It does not retain b.
 func (l *Log) AppendAsFollower(b []byte) error {
-	return l.appendAsFollower(b, space.Replicated, false /* deferFlush */)
+	return l.appendAsFollower(b, nil, space.Replicated, false /* deferFlush */)
 }
 
 // AppendMirrored is like AppendAsFollower, but for a leader, which must leave the disk's reserve as a producer does.
 func (l *Log) AppendMirrored(b []byte) error {
-	return l.appendAsFollower(b, space.Produced, false /* deferFlush */)
+	return l.appendAsFollower(b, nil, space.Produced, false /* deferFlush */)
 }
 
-// AppendUnflushed is like AppendAsFollower, but never flushes. The caller must flush if NeedsFlush
-// reports true.
-func (l *Log) AppendUnflushed(b []byte) error {
-	return l.appendAsFollower(b, space.Replicated, true /* deferFlush */)
+// AppendUnflushed is like AppendAsFollower, but never flushes the records. The caller must flush if NeedsFlush
+// reports true. sourceEpochs says where the batches' leader epochs began in the log that they were read from.
+func (l *Log) AppendUnflushed(b []byte, sourceEpochs ...checkpoint.EpochStart) error {
+	return l.appendAsFollower(b, sourceEpochs, space.Replicated, true /* deferFlush */)
 }
 
-func (l *Log) appendAsFollower(b []byte, priority space.Priority, deferFlush bool) error {
-	if err := validateReplicated(b); err != nil {
+func (l *Log) appendAsFollower(b []byte, sourceEpochs []checkpoint.EpochStart, priority space.Priority, deferFlush bool) error {
+	lastGapEnd, err := validateReplicated(b)
+	if err != nil {
 		return err
 	}
 	defer l.host.stalls.End(l.host.stalls.Begin())
@@ -253,11 +255,17 @@ func (l *Log) appendAsFollower(b []byte, priority space.Priority, deferFlush boo
 	if err := l.admit(b, priority); err != nil {
 		return err
 	}
+	if lastGapEnd > l.views.published.end {
+		if err := l.adoptEpochs(b, sourceEpochs); err != nil {
+			return err
+		}
+	}
 	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
 }
 
-// validateReplicated checks that b holds whole batches with valid CRCs and ascending offsets.
-func validateReplicated(b []byte) error {
+// validateReplicated checks that b holds whole batches with valid CRCs and ascending offsets. It returns the
+// offset from which the batches follow each other without a gap.
+func validateReplicated(b []byte) (lastGapEnd int64, err error) {
 	for last := int64(-1); len(b) > 0; {
 		batch, rest, err := record.NextStored(b)
 		if err == nil {
@@ -268,14 +276,16 @@ func validateReplicated(b []byte) error {
 		}
 		switch {
 		case err != nil:
-			return err
+			return 0, err
 		case batch.BaseOffset() <= last || batch.LastOffset() < batch.BaseOffset() || batch.LastOffset() == math.MaxInt64:
-			return fmt.Errorf("batch with offsets %d to %d cannot follow offset %d: %w",
+			return 0, fmt.Errorf("batch with offsets %d to %d cannot follow offset %d: %w",
 				batch.BaseOffset(), batch.LastOffset(), last, kerr.OffsetOutOfRange)
+		case batch.BaseOffset() > last+1:
+			lastGapEnd = batch.BaseOffset()
 		}
 		b, last = rest, batch.LastOffset()
 	}
-	return nil
+	return lastGapEnd, nil
 }
 
 // closedError returns the error for an operation on a log that has failed or is closed. mu is held.
@@ -324,7 +334,7 @@ func (l *Log) writeActive(b []byte, indexInterval int) error {
 		}
 		end, b = batch.NextOffset(), b[len(batch):]
 	}
-	l.endSlot.Set(end, l.epochs.LatestLocked())
+	l.endSlot.Set(end, l.epochs.AtLocked(end-1))
 	l.views.mu.Lock()
 	l.views.published.end, l.views.published.size = end, s.Size.Load()
 	l.views.mu.Unlock()

@@ -476,7 +476,7 @@ func TestCompactHistoriesFormerFindings(t *testing.T) {
 func TestCompactHistories(t *testing.T) { compactHistories(t, 300, false) }
 
 // The same holds if the process is killed during an operation.
-func TestCompactHistoriesWithKills(t *testing.T) { compactHistories(t, 100, true) }
+func TestCompactHistoriesWithKills(t *testing.T) { compactHistories(t, 200, true) }
 
 func compactHistories(t *testing.T, n uint64, kills bool) {
 	node := storagetest.NodeSettings(t)

@@ -58,6 +58,9 @@ func (l *Log) SealForRepair(s SegmentView) error {
 		}
 		s.Segment.Scanned = true // its timestamps are incomplete until it is replaced
 	}
+	if err := l.epochs.Flush(); err != nil { // as in maybeRoll
+		return l.failOnError(err)
+	}
 	return l.failOnError(l.roll(l.views.published.end, l.env.Now().UnixMilli(), l.cfg.Load()))
 }
 

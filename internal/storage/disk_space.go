@@ -34,6 +34,3 @@ func (l *Log) admit(b []byte, p space.Priority) error {
 	}
 	return l.host.space.Admit(space.Essential)
 }
-
-// IsDiskFull measures the disk, and reports whether only its reserve is left.
-func (l *Log) IsDiskFull() bool { return !l.host.space.HasRoomFor(0) }

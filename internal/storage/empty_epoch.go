@@ -27,7 +27,7 @@ func (ld *loader) keepEmptyEpoch(stored []checkpoint.EpochStart) (lostEpochs boo
 func (l *Log) DropEmptyEpoch() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.loaded.keptEmptyEpoch && l.start.Load() < l.views.published.end && len(l.epochs.TruncateEnd(l.views.published.end)) > 0 && l.host.onDirty != nil {
+	if l.loaded.keptEmptyEpoch && l.start.Load() < l.views.published.end && l.epochs.TruncateEnd(l.views.published.end) && l.host.onDirty != nil {
 		l.host.onDirty(l)
 	}
 	l.loaded.keptEmptyEpoch = false

@@ -1,5 +1,10 @@
 package storage
 
+import (
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+)
+
 // LatestEpoch returns the latest leader epoch, or -1.
 func (l *Log) LatestEpoch() int32 { return l.epochs.Latest() }
 
@@ -11,6 +16,14 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 
 // EpochAt returns the leader epoch of the record at offset, or -1.
 func (l *Log) EpochAt(offset int64) int32 { return l.epochs.At(offset) }
+
+// LatestEpochStart returns the offset at which the latest leader epoch began, or -1.
+func (l *Log) LatestEpochStart() int64 { return l.epochs.LatestStart() }
+
+// EpochsBetween returns the leader epochs of the offsets in [from, to), which a copy of them passes to AppendUnflushed.
+func (l *Log) EpochsBetween(from, to int64) []checkpoint.EpochStart {
+	return l.epochs.Between(from, to)
+}
 
 // AssignEpochStart notes that a leader epoch starts at offset, unless the log already has that
 // epoch or a later one.
@@ -32,6 +45,19 @@ func (l *Log) assignEpoch(epoch int32, offset int64) {
 	if l.epochs.Assign(epoch, offset) && l.host.onDirty != nil {
 		l.host.onDirty(l)
 	}
+}
+
+// adoptEpochs runs before the log appends batches that leave a gap in its offsets. It takes the start of each epoch
+// that began in such a gap from the log's source. Recovery cannot find those starts in the batches, so the file
+// must be durable before the batches are written. mu is held.
+func (l *Log) adoptEpochs(b []byte, source []checkpoint.EpochStart) error {
+	for next := l.views.published.end; len(b) > 0; {
+		batch := record.Batch(b[:record.Batch(b).Length()])
+		l.epochs.AssignBatch(checkpoint.EpochStart{Epoch: batch.LeaderEpoch(), Start: batch.BaseOffset()}, next, source)
+		next = batch.NextOffset()
+		b = b[len(batch):]
+	}
+	return l.failOnError(l.epochs.Flush())
 }
 
 // FlushEpochs writes leader-epoch-checkpoint if it is outdated. The write takes two fsyncs, and

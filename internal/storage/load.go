@@ -127,20 +127,25 @@ type loadResult struct {
 	checksStart         bool  // LogOptions.CheckStart
 	keptEmptyEpoch      bool  // loading has kept a last epoch without records
 	recoveryRemovedData bool  // recovery has truncated or deleted data; see NeedsFlushAfterRecovery
+	unverifiedFiles     []string
 }
+
+// UnverifiedFiles returns the paths with layout.UnverifiedSuffix that loading has found.
+func (l *Log) UnverifiedFiles() []string { return l.loaded.unverifiedFiles }
 
 // loader holds the state of one OpenLog call (Kafka's LogLoader).
 type loader struct {
-	l                  *Log
-	opts               LogOptions
-	nowMs              int64
-	segments           []*segment.Segment
-	logEnd             int64
-	replayedEnds       map[*segment.Segment]int64 // the end offset of each segment that was read in full
-	fileNames          []string                   // the directory's files, sorted
-	rebuildEpochs      bool                       // read all segments to rebuild the leader epochs
-	checkpointedEpochs []checkpoint.EpochStart    // removed from the log's epochs for recovery; see replayEpoch
-	truncatedSegment   bool                       // recovery truncated a segment
+	l                *Log
+	opts             LogOptions
+	nowMs            int64
+	segments         []*segment.Segment
+	logEnd           int64
+	replayedEnds     map[*segment.Segment]int64 // the end offset of each segment that was read in full
+	fileNames        []string                   // the directory's files, sorted
+	rebuildEpochs    bool                       // read all segments to rebuild the leader epochs
+	storedEpochs     []checkpoint.EpochStart    // as the checkpoint file had them
+	replayedTo       int64                      // the offset after the last batch that was replayed, in any segment
+	truncatedSegment bool                       // recovery truncated a segment
 	// firstRecoveredBase is the base offset of the first recovered segment, or math.MaxInt64.
 	firstRecoveredBase int64
 	abortedCounts      []byte // the contents of layout.AbortedCountsFile, once it has been read
@@ -165,7 +170,7 @@ func (ld *loader) run() error {
 		ld.rebuildEpochs = ld.opts.StartKnown && len(ld.segments) > 0 && ld.opts.StartOffset < ld.segments[0].Base
 	}
 	ld.checkStart()
-	storedEpochs := l.epochs.All()
+	ld.storedEpochs = l.epochs.All()
 	l.start.Store(ld.opts.StartOffset)
 	if err := ld.loadSegments(); err != nil {
 		return err
@@ -179,7 +184,7 @@ func (ld *loader) run() error {
 		return err
 	}
 	l.epochs.TruncateEnd(ld.logEnd)
-	lostEpochs := ld.keepEmptyEpoch(storedEpochs)
+	lostEpochs := ld.keepEmptyEpoch(ld.storedEpochs)
 	// Provisional settings do not say whether the log is tiered and so still needs its older
 	// epochs. Log.Claim drops those epochs once the real settings are known.
 	if !ld.opts.Config.Provisional {
@@ -286,6 +291,8 @@ func (ld *loader) listFiles() error {
 			if offset, ok := layout.ParseOffsetName(name, layout.SnapshotSuffix); ok {
 				l.producers.snapshots = append(l.producers.snapshots, offset) // ReadDir sorts by name, so the offsets ascend
 			}
+		case strings.HasSuffix(name, layout.UnverifiedSuffix):
+			l.loaded.unverifiedFiles = append(l.loaded.unverifiedFiles, l.path(name))
 		case layout.IsIndexName(name):
 			indexes = append(indexes, name)
 		}

@@ -161,7 +161,7 @@ func (ld *loader) recover(i int) (truncated bool, err error) {
 	l, s := ld.l, ld.segments[i]
 	ld.firstRecoveredBase = min(ld.firstRecoveredBase, s.Base)
 	fileSize := s.Size.Load()
-	ld.checkpointedEpochs = append(ld.checkpointedEpochs, l.epochs.TruncateEnd(s.Base)...)
+	l.epochs.TruncateEnd(s.Base) // the replay adds those again that the batches confirm
 	validBytes, err := ld.reindex(s)
 	var damage *DamageError
 	if err != nil && !errors.As(err, &damage) {
@@ -230,7 +230,7 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 			batchErr = &DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
-		ld.replayEpoch(b, lastOffset+1)
+		ld.replayEpoch(b)
 		if batchErr = ld.replayBatch(s, b, p); batchErr != nil {
 			return false
 		}
@@ -260,30 +260,11 @@ func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int
 	return next
 }
 
-// replayEpoch adds a batch's leader epoch to the log's epochs if it is new. from is the offset
-// after the previous batch. If there is a gap between from and the batch, compaction may have
-// removed the first batches of this epoch, or whole earlier epochs. The records no longer show
-// where those epochs started, so their start offsets are taken from the checkpoint file.
-func (ld *loader) replayEpoch(b record.Batch, from int64) {
-	epoch, start := b.LeaderEpoch(), b.BaseOffset()
-	if epoch < 0 || epoch <= ld.l.epochs.LatestLocked() { // nobody else has the log yet
-		return
-	}
-	var compactedEpochs []checkpoint.EpochStart
-	for _, e := range ld.checkpointedEpochs {
-		switch {
-		case e.Start < from || e.Start >= start: // outside the gap
-		case e.Epoch == epoch:
-			start = e.Start
-		case e.Epoch > ld.l.epochs.Latest() && e.Epoch < epoch:
-			compactedEpochs = append(compactedEpochs, e)
-		}
-	}
-	slices.SortFunc(compactedEpochs, func(a, b checkpoint.EpochStart) int { return int(a.Epoch) - int(b.Epoch) })
-	for _, e := range compactedEpochs {
-		ld.l.epochs.Assign(e.Epoch, e.Start)
-	}
-	ld.l.epochs.Assign(epoch, start)
+// replayEpoch adds a batch's leader epoch to the log's epochs if it is new. An epoch that began in the gap before the
+// batch keeps its start from the checkpoint file. That gap may reach back into an earlier segment.
+func (ld *loader) replayEpoch(b record.Batch) {
+	ld.l.epochs.AssignBatch(checkpoint.EpochStart{Epoch: b.LeaderEpoch(), Start: b.BaseOffset()}, ld.replayedTo, ld.storedEpochs)
+	ld.replayedTo = b.NextOffset()
 }
 
 func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64) error {

@@ -232,12 +232,6 @@ func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) 
 	}()
 	wrap := s.without()
 	for seed := range seeds {
-		if strings.HasSuffix(s.file, "/save_tail.go") {
-			if err = cutPowerAfterSaveTail(seed, node, wrap); err != nil {
-				return err
-			}
-			continue
-		}
 		if strings.Contains(s.file, "/journal") {
 			if err = newSharedHistory(seed, node, wrap).run(historySteps); err != nil {
 				return err

@@ -50,13 +50,6 @@ func (t *Tracker) MayJoin(id int32, in Input) bool {
 	return hasCommittedRecords && !missesDeletion && f.isEligible(in)
 }
 
-// MayDiscard reports whether a follower whose log ends at offset can truncate it safely, even below the high
-// watermark. No clean election can choose it, and it cannot join the ISR before it has fetched more.
-func (t *Tracker) MayDiscard(id int32, offset int64) bool {
-	isElectable := slices.Contains(t.MaximalISR(), id) || slices.Contains(t.state.ELR, id)
-	return !isElectable && offset < t.epochStart
-}
-
 // isEligible reports whether the controller would accept the follower, as far as the leader can tell.
 func (f *Follower) isEligible(in Input) bool {
 	isRegistered := f.BrokerEpoch == Unknown || f.BrokerEpoch == in.Brokers.Epoch(f.ID)

@@ -28,8 +28,8 @@ func TestAllHistories(t *testing.T) {
 		if b.records > maxRecords || b.epochs > maxEpochs || b.isr < 1 || b.isr > b.replicas || b.replicas > brokers {
 			t.Fatalf("a bound has at most %d records, %d epochs and %d replicas, and an ISR among them", maxRecords, maxEpochs, brokers)
 		}
-		if b.cleaner != 0 && (b.streamer != 0 || b.crashes != 0) {
-			t.Fatal("a bound with a cleaner has no stream and no crashes")
+		if b.cleaner != 0 && b.streamer != 0 {
+			t.Fatal("a bound with a cleaner has no stream")
 		}
 		all := []int32{1, 2, 3}
 		s := &stepper{bound: b}

@@ -72,7 +72,7 @@ type modelLog struct {
 	starts        epochStarts
 	highWatermark int8
 	// gaps has a bit for each offset that compaction has removed. Its record stays in records, for the invariants.
-	gaps, gapsTo int8
+	gaps int8
 }
 
 func (l *modelLog) StartOffset() int64   { return 0 }
@@ -94,23 +94,18 @@ func (l *modelLog) append(epoch int8) {
 
 func (l *modelLog) isGap(offset int8) bool { return l.gaps&(1<<offset) != 0 }
 
-func (l *modelLog) hasBatch(from, to int8) bool {
-	return from < to && (!l.isGap(from) || l.hasBatch(from+1, to))
-}
-
-// copyBatch appends the leader's next batch. The gap before it tells the log nothing about leader epochs.
-func (l *modelLog) copyBatch(leader *modelLog) {
-	for ; leader.isGap(l.end); l.end++ {
-		l.epochs[l.end] = leader.epochs[l.end]
-		l.gaps |= 1 << l.end
-		l.gapsTo = max(l.gapsTo, leader.gapsTo)
+// misdated returns an offset for which the leader epoch cache names another epoch than the record had, or -1.
+func (l *modelLog) misdated() int8 {
+	for offset := range l.end {
+		if epochCache(l.starts).AtLocked(int64(offset)) != int32(l.epochs[offset]) {
+			return offset
+		}
 	}
-	l.append(leader.epochs[l.end])
+	return -1
 }
 
 func (l *modelLog) truncate(end int8) {
 	l.gaps &= 1<<end - 1
-	l.gapsTo = min(l.gapsTo, end)
 	l.records = l.prefix(end)
 	l.starts = editEpochs(epochEdit{l.starts, -1, end})
 	l.highWatermark = min(l.highWatermark, end)

@@ -9,6 +9,7 @@ import (
 
 // This file has the states and the steps of one partition on three brokers. The decisions are the product's:
 // State, Tracker, package divergence, the leader epoch cache and the controller. Only the logs and the network are models.
+// With a cleaner, the product also copies, moves and recovers the logs: see model_files_test.go.
 //
 // A fetch and its response are one step, unless the response is lost. That leaves out no history: a response
 // changes only the follower, which drops it if anything else has changed it meanwhile. A request that the follower
@@ -51,6 +52,9 @@ func (w world) broken() string {
 		log := w.log(id)
 		if !w.committed.contains(log.prefix(log.highWatermark)) {
 			return fmt.Sprintf("consumers read two values at one offset: %v, and those of broker %d", w.committed, id)
+		}
+		if offset := log.misdated(); offset >= 0 {
+			return fmt.Sprintf("broker %d has the epoch starts %v, which are wrong for offset %d", id, epochCache(log.starts).All(), offset)
 		}
 		isElectable := slices.Contains(w.latest.state.ISR, id) || slices.Contains(w.latest.state.ELR, id)
 		if isElectable && !log.contains(w.committed) {
@@ -102,6 +106,9 @@ func (s *stepper) successors(from world, visit func(step, world)) {
 		}
 		s.carryProposal(id)
 		s.learn(id)
+		if s.cleaner != 0 {
+			s.relocate(id)
+		}
 		if s.mayChange() {
 			s.fail(id)
 			s.stop(id)
@@ -259,37 +266,60 @@ func (s *stepper) follow(id int32) {
 			s.emit(id, "fetches, and truncates")
 			return
 		}
-		if end := s.verifiedEnd(fetch); end < log.end {
-			log.truncate(end)
-			s.emit(id, "fetches, and truncates what the leader cannot verify")
-			return
-		}
 		served := s.world
 		leader := s.log(known.state.Leader)
 		for end := fetch.offset; end <= leader.end; end++ {
-			for log.end < end {
-				log.copyBatch(leader)
+			if end > fetch.offset && leader.isGap(end-1) {
+				continue // a response ends with a batch
 			}
-			s.followHighWatermark(fetch, leader.highWatermark)
-			s.emit(id, "fetches")
+			s.appendFetched(fetch, end)
 			s.world = served
 		}
 		s.emit(id, "fetches, and the response is lost")
 	}
 }
 
-// verifiedEnd returns how much of its log a follower keeps after a response without a diverging epoch.
-func (s *stepper) verifiedEnd(fetch modelFetch) int8 {
-	leader, follower := int32(fetch.leader), int32(fetch.follower)
-	log := s.log(follower)
-	isUnverified := divergence.IsUnverified(int64(fetch.offset), int32(fetch.lastEpoch), int64(s.log(leader).gapsTo))
-	if isUnverified && s.node(leader).tracker.MayDiscard(follower, int64(fetch.offset)) {
-		verifiedTo := divergence.VerifiedEnd(s.log(leader), int64(fetch.offset), int32(fetch.lastEpoch), func(from, to int64) bool {
-			return s.log(leader).hasBatch(int8(from), int8(to))
-		})
-		return int8(divergence.KeptEnd(log, int64(log.gapsTo), verifiedTo))
+// appendFetched gives a follower the leader's batches up to end.
+func (s *stepper) appendFetched(fetch modelFetch, end int8) {
+	id := int32(fetch.follower)
+	log, leader := s.log(id), s.log(int32(fetch.leader))
+	served := s.world
+	if s.cleaner == 0 || end == log.end {
+		for log.end < end {
+			log.append(leader.epochs[log.end])
+		}
+		s.followHighWatermark(fetch, leader.highWatermark)
+		s.emit(id, "fetches")
+		return
 	}
-	return log.end
+	for _, o := range fetchOutcomes(copyJob{to: log.files(), from: leader.files(), end: end, crashes: s.crashes > 0}) {
+		s.world = served
+		*log = o.log
+		switch {
+		case !o.hasCrashed:
+			s.followHighWatermark(fetch, leader.highWatermark)
+			s.emit(id, "fetches")
+		case s.mayChange():
+			s.restart(id, restartAfterCrash)
+			s.emit(id, "fetches, and crashes while it appends")
+		}
+	}
+}
+
+// relocate moves a broker's replica to another log directory. A crash may interrupt the copy, which then goes on.
+// The broker's restart is left to the other steps.
+func (s *stepper) relocate(id int32) {
+	log := s.log(id)
+	if log.end == 0 || log.isGap(log.end-1) {
+		return
+	}
+	for _, o := range moveOutcomes(copyJob{from: log.files(), end: log.end, crashes: s.crashes > 0}) {
+		log.starts = o.log.starts
+		if t := s.node(id).tracker; t != nil {
+			log.startEpoch(int8(t.state.LeaderEpoch))
+		}
+		s.emit(id, "moves its log to another directory")
+	}
 }
 
 // clean lets a leader's cleaner remove any committed record but the last.
@@ -297,7 +327,6 @@ func (s *stepper) clean(id int32) {
 	log := s.log(id)
 	for offset := range log.highWatermark - 1 {
 		log.gaps |= 1 << offset
-		log.gapsTo = max(log.gapsTo, offset+1)
 		s.emit(id, "compacts")
 	}
 }
@@ -412,6 +441,9 @@ func (s *stepper) fail(id int32) {
 	}
 	for end := int8(0); s.crashes > 0 && end <= s.log(id).end; end++ {
 		s.log(id).truncate(end)
+		if s.cleaner != 0 {
+			*s.log(id) = recovered(s.log(id).files())
+		}
 		s.restart(id, restartAfterCrash)
 		s.emit(id, "crashes, and restarts")
 	}

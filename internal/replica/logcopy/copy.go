@@ -3,7 +3,7 @@
 // Called by package replica for followers, coordinators and moves between log directories. The caller
 // makes sure that only one copy at a time writes to a log.
 //
-// Never knows a partition's role or leader epoch, and never fsyncs.
+// Never knows a partition's role or leader epoch, and never fsyncs records.
 package logcopy
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 )
 
 // Step takes one step toward making dst a copy of src. It truncates any records of dst that src
@@ -33,7 +34,7 @@ func Step(src, dst *storage.Log, limit int) (bytes int, caughtUp bool, err error
 		b, err := region.Bytes()
 		region.Release()
 		if err == nil && len(b) > 0 {
-			err = Append(dst, b)
+			err = Append(dst, b, src.EpochsBetween(offset, region.Next)...)
 		}
 		if err != nil {
 			if size, _ := ValidPrefix(b, src.EndOffset()); size < len(b) {
@@ -83,7 +84,8 @@ func truncateToCommon(src, dst *storage.Log) error {
 // Append appends batches that were read from another log at this log's end offset. After
 // DeleteRecords, an empty log may start in the middle of a batch, so the first batch begins below
 // the log's end offset. In that case the log is first restarted at the batch's base offset.
-func Append(log *storage.Log, b []byte) error {
+// sourceEpochs says where the batches' leader epochs began in the other log, if that is known.
+func Append(log *storage.Log, b []byte, sourceEpochs ...checkpoint.EpochStart) error {
 	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && (log.Size() == 0 || log.StartOffset() == log.EndOffset()) {
 		if err := log.TruncateFullyAndStartAt(first); err != nil {
 			return err
@@ -91,7 +93,7 @@ func Append(log *storage.Log, b []byte) error {
 	}
 	// The fsync is left to the caller: a fetcher flushes before its next request, and a move
 	// flushes before it completes.
-	return log.AppendUnflushed(b)
+	return log.AppendUnflushed(b, sourceEpochs...)
 }
 
 // copyRemotePrefix empties dst, the destination of a move between log directories, and restarts it

@@ -119,7 +119,7 @@ func (l *logCheck) checkOtherFile(name string) {
 	case strings.HasSuffix(name, layout.SavedSuffix):
 		l.note(path, -1, "is the copy of a segment from before it was repaired")
 	case strings.HasSuffix(name, layout.UnverifiedSuffix):
-		l.note(path, -1, "is the copy of records that were truncated because the leader could not verify them")
+		l.note(path, -1, "is the copy of records that release 0.10.0 has truncated, and can hold deleted values")
 	case strings.HasSuffix(name, layout.SwapSuffix):
 		l.note(path, -1, "is a compacted file that the next start swaps in")
 	default:

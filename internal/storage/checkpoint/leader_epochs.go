@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"sync"
 
@@ -139,6 +140,53 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 	return true
 }
 
+// AssignBatch adds the epoch of a batch that follows the offset gapStart, if that epoch is new. If the batch starts
+// above gapStart, compaction may have removed the first batches of its epoch, or whole epochs before it. The batches
+// no longer show where those began, so their starts are taken from known, in which epochs ascend. The caller
+// holds the lock of the partition's log.
+func (c *LeaderEpochs) AssignBatch(batch EpochStart, gapStart int64, known []EpochStart) {
+	latest := c.LatestLocked()
+	if batch.Epoch <= latest {
+		return
+	}
+	for _, e := range known[firstAbove(known, latest):firstAbove(known, batch.Epoch)] {
+		if e.Start >= gapStart && e.Start < batch.Start {
+			c.Assign(e.Epoch, e.Start)
+		}
+	}
+	c.Assign(batch.Epoch, batch.Start) // no change if the epoch began in the gap
+}
+
+// firstAbove returns the index of the first entry with a later epoch, or len(entries).
+func firstAbove(entries []EpochStart, epoch int32) int {
+	return sort.Search(len(entries), func(i int) bool { return entries[i].Epoch > epoch })
+}
+
+// Between returns the epochs of the offsets in [from, to). An epoch that began below from starts at from.
+func (c *LeaderEpochs) Between(from, to int64) []EpochStart {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	first := sort.Search(len(c.entries), func(i int) bool { return c.entries[i].Start > from })
+	var epochs []EpochStart
+	for _, e := range c.entries[max(first-1, 0):] {
+		if e.Start >= to {
+			break
+		}
+		epochs = append(epochs, EpochStart{e.Epoch, max(e.Start, from)})
+	}
+	return epochs
+}
+
+// LatestStart returns the start of the last epoch, or -1.
+func (c *LeaderEpochs) LatestStart() int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if n := len(c.entries); n > 0 {
+		return c.entries[n-1].Start
+	}
+	return -1
+}
+
 // Latest returns the last epoch, or -1.
 func (c *LeaderEpochs) Latest() int32 {
 	c.mu.RLock()
@@ -168,9 +216,7 @@ func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (foundEpoch int32
 	case epoch == c.entries[n-1].Epoch:
 		return epoch, logEnd
 	}
-	i, _ := slices.BinarySearchFunc(c.entries, epoch+1, func(e EpochStart, epoch int32) int {
-		return int(e.Epoch) - int(epoch)
-	})
+	i := firstAbove(c.entries, epoch)
 	if i == 0 {
 		return epoch, c.entries[0].Start
 	}
@@ -181,6 +227,11 @@ func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (foundEpoch int32
 func (c *LeaderEpochs) At(offset int64) int32 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
+	return c.AtLocked(offset)
+}
+
+// AtLocked is At for a caller that holds the lock of the partition's log; see LatestLocked.
+func (c *LeaderEpochs) AtLocked(offset int64) int32 {
 	for i := len(c.entries) - 1; i >= 0; i-- {
 		if c.entries[i].Start <= offset {
 			return c.entries[i].Epoch
@@ -189,12 +240,12 @@ func (c *LeaderEpochs) At(offset int64) int32 {
 	return -1
 }
 
-// TruncateEnd drops and returns the epochs that start at or above offset.
-func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped []EpochStart) {
+// TruncateEnd drops the epochs that start at or above offset, and reports whether there were any.
+func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
-		dropped = append(dropped, c.entries[n-1])
+		dropped = true
 		c.entries, c.dirty = c.entries[:n-1], true
 	}
 	return dropped

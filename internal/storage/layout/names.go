@@ -151,11 +151,6 @@ func IsIndexName(name string) bool {
 // Ottla never reads or removes it.
 const SavedSuffix = ".damaged"
 
-// UnverifiedSuffix ends the name of a copy of the records that a follower has truncated because its leader could
-// not verify them. The copy is for the operator, and stays as long as its directory.
+// UnverifiedSuffix ends the name of a copy of records that a follower of release 0.10.0 has truncated. The copy is
+// for the operator, and stays as long as its directory.
 const UnverifiedSuffix = ".unverified"
-
-// UnverifiedName returns the name of such a copy that begins at offset.
-func UnverifiedName(offset, nowMs int64) string {
-	return fmt.Sprintf("%s.%d%s", OffsetName(offset, LogSuffix), nowMs, UnverifiedSuffix)
-}

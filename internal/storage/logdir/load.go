@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/journal"
@@ -104,6 +105,7 @@ type directoryLoad struct {
 	mu           sync.Mutex
 	err          error          // the first error; no further log is opened after it
 	unflushed    []*storage.Log // recovered logs that still need a flush
+	unverified   []string       // the files with layout.UnverifiedSuffix
 	lastProgress time.Duration  // when progress was last logged
 }
 
@@ -169,6 +171,11 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 		m.env.Logger().Warn("Log directory holds stray logs; they may be the last copies of their records, so remove a *-stray subdirectory only if nobody needs those",
 			"dir", d.Path, "count", n)
 	}
+	if len(ld.unverified) > 0 {
+		slices.Sort(ld.unverified)
+		m.env.Logger().Warn("Log directory holds records that release 0.10.0 has truncated; they can include deleted values, so remove the *.unverified files unless keys are missing",
+			"dir", d.Path, "count", len(ld.unverified), "files", logattr.List(ld.unverified))
+	}
 	ld.markStale()
 	m.reportRejectedStarts(d)
 	if err := ld.checkLostRecords(); err != nil {
@@ -226,6 +233,9 @@ func (ld *directoryLoad) open(name string) {
 	defer ld.mu.Unlock()
 	if ld.err == nil {
 		ld.err = err
+	}
+	if l != nil {
+		ld.unverified = append(ld.unverified, l.UnverifiedFiles()...)
 	}
 	if now-ld.lastProgress >= progressInterval {
 		ld.lastProgress = now

@@ -11,23 +11,25 @@ import (
 )
 
 // TestRollingUpgrade replaces the binary that OTTLA_EARLIER names by this version's, one node at a time and
-// under load, and then goes back. Each version thus leads and follows the other.
+// under load, also of a compacted topic, and then goes back. Each version thus leads and follows the other.
 func TestRollingUpgrade(t *testing.T) {
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
 		t.Skip("set OTTLA_EARLIER to the binary of an earlier version")
 	}
-	nodes := servertest.Combined(t, 3, settings...)
+	nodes := servertest.Combined(t, 3, append([]string{"log.cleaner.backoff.ms=100", "log.initial.task.delay.ms=100"}, settings...)...)
 	for _, n := range nodes {
 		n.Program = earlier
 	}
 	c := start(t, nodes)
 	l, g := c.load(), c.group("readers")
+	tb := c.table()
 	l.flows()
 	for _, program := range []string{servertest.Binary(t), earlier} {
 		for _, m := range c.brokers {
 			gap := l.gap()
 			m.server.Stop(t)
+			tb.flows()
 			m.Program = program
 			m.restart(t)
 			c.whole()
@@ -37,6 +39,7 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	l.end()
+	tb.end()
 	g.end(l.total())
 	l.readBack()
 	c.sameLogs(t)
