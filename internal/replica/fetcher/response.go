@@ -11,7 +11,7 @@ import (
 
 // handlePartition processes the response for one partition, which the leader has read from offset on.
 func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchResponsePartitionData, offset int64) {
-	err := kerr.FromCode(data.ErrorCode)
+	err, recordBytes := kerr.FromCode(data.ErrorCode), len(data.Records)
 	switch {
 	case f.needsRebuild(state, err):
 		f.rebuild(state)
@@ -26,15 +26,15 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 		return
 	case err == nil:
 		err = state.p.ApplyFetched(state.leaderEpoch, offset, data)
-		if len(data.Records) > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
+		if recordBytes > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
 			f.poller.awaitsStep = false
 		}
 		if state.p.FollowerThrottled() {
-			f.m.replicas.FollowerThrottle().Record(len(data.Records))
+			f.m.replicas.FollowerThrottle().Record(recordBytes)
 		}
 	}
 	if err == nil {
-		err = f.checkProgress(state, len(data.Records) > 0 || data.DivergingEpoch.EndOffset >= 0)
+		err = f.checkProgress(state, recordBytes > 0 || data.DivergingEpoch.EndOffset >= 0)
 	}
 	state.outOfSpace = false
 	if errors.Is(err, replica.ErrDiskFull) {
