@@ -3,7 +3,6 @@ package replica
 import (
 	"time"
 
-	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
@@ -75,17 +74,18 @@ func (p *Partition) RequestStartOver(request *StartOverRequest) {
 // WantsToStartOver reports whether RequestStartOver is in effect.
 func (p *Partition) WantsToStartOver() bool { return p.ext.healing.startOverRequest.Load() != nil }
 
-// grantedStartOver returns the argument of RequestStartOver if the response grants that request.
-func (p *Partition) grantedStartOver(leaderEpoch int32, d *protocol.FetchResponsePartitionData) *StartOverRequest {
+// grantedStartOver returns the argument of RequestStartOver if the leader's notice grants that request. The caller
+// holds mu for reading.
+func (p *Partition) grantedStartOver(isGranted bool) *StartOverRequest {
 	request := p.ext.healing.startOverRequest.Load()
 	if request == nil {
 		return nil
 	}
-	if request.LeaderEpoch != leaderEpoch {
+	if request.LeaderEpoch != p.state.LeaderEpoch {
 		p.ext.healing.startOverRequest.CompareAndSwap(request, nil)
 		return nil
 	}
-	if notice, ok := d.CompactionNotice(); ok && notice.StartOver {
+	if isGranted {
 		return request
 	}
 	return nil

@@ -38,7 +38,7 @@
 //   - A slow follower limits its producers to one request each, and is named in a warning: slow_follower.go.
 //   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
 //   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,
-//     recopy.go, damage.go, full_follower.go and package repair.
+//     recopy.go, damage.go, full_follower.go and packages compacted and repair.
 //   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
 //   - Balancing throttles its own copies: balancer.go.
 //

@@ -135,15 +135,11 @@ func (p *Partition) serveRepair(f *Fetch, part *FetchPart, maxBytes int, minOne 
 // log, and deletes or keeps the old one. The caller holds no lock.
 func (p *Partition) releaseOldLogBeforeFetch() { p.finishRecopy() }
 
-// admitFetched lets a follower that is damaged, or has missed a deletion, do something other than append a
-// response. It may truncate the log and empty d. Or it returns a function to call in place of the
-// append, without the lock, which gives a follower outside the ISR an empty log. The caller holds mu for reading.
-func (p *Partition) admitFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (instead func() error, err error) {
-	request, err := p.needsToStartOver(log, offset, d)
-	if request == nil {
-		return nil, err
-	}
-	return func() error { return p.startOver(*request, d) }, nil
+// admitFetched returns the records of d to append. For a follower that is damaged, or may have missed a deletion, it
+// can return none: it then truncates an interrupted copy, or returns a function to call in place of the append, without
+// the lock, which gives a follower outside the ISR an empty log. The caller holds mu for reading.
+func (p *Partition) admitFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (records []byte, instead func() error, err error) {
+	return p.actOnVerdict(log, offset, d)
 }
 
 // onFetched only observes. The caller holds mu for reading.

@@ -80,14 +80,15 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 	var instead func() error
 	err := p.asFollower(leaderEpoch, func(log Log) (err error) {
 		end := log.EndOffset()
-		instead, err = p.admitFetched(log, offset, d)
+		var records []byte
+		records, instead, err = p.admitFetched(log, offset, d)
 		switch {
 		case instead != nil || err != nil:
 			return err
 		case end != offset:
 			return fmt.Errorf("fetched from offset %d, but the log of %s ends at %d", offset, p.Name(), end)
 		}
-		return p.appendFetched(log, offset, d)
+		return p.appendFetched(log, offset, records, d)
 	})
 	if instead != nil {
 		err = instead()
@@ -98,9 +99,9 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 	return err
 }
 
-// appendFetched does the work of AppendAsFollower. The caller holds mu for reading.
-func (p *Partition) appendFetched(log Log, offset int64, d *protocol.FetchResponsePartitionData) (err error) {
-	if b := appendableBatches(d.Records, p.state.LeaderEpoch); len(b) > 0 {
+// appendFetched does the work of AppendAsFollower, with the admitted records of d. The caller holds mu for reading.
+func (p *Partition) appendFetched(log Log, offset int64, records []byte, d *protocol.FetchResponsePartitionData) (err error) {
+	if b := appendableBatches(records, p.state.LeaderEpoch); len(b) > 0 {
 		// On a full disk, the leader's log start offset still applies, since it may free space.
 		if err = logcopy.AppendFetched(log, b, d); err == nil {
 			p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
@@ -114,7 +115,7 @@ func (p *Partition) appendFetched(log Log, offset int64, d *protocol.FetchRespon
 	}
 	lag := max(d.HighWatermark-end, 0)
 	p.lagPlusOne.Store(lag + 1)
-	p.onFetched(len(d.Records), offset, end, lag)
+	p.onFetched(len(records), offset, end, lag)
 	log.NotePartitionStart(d.LogStartOffset)
 	if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
 		return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)

@@ -14,7 +14,7 @@ import (
 type healing struct {
 	tombstonesHeld atomic.Bool // the TombstonesHeld condition is raised
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
-	// leader's high watermark, or notBehind or copyingFromEmpty.
+	// leader's high watermark, or compacted.NotBehind or compacted.CopyingFromEmpty.
 	behindSinceMs    atomic.Int64
 	startOverRequest atomic.Pointer[StartOverRequest] // see RequestStartOver
 	recopy           atomic.Pointer[recopy]           // set while an old log is set aside; changed under Partition.mu
@@ -49,22 +49,6 @@ func (p *Partition) addVerdict(log Log, f *Fetch, part *FetchPart, r *FetchResul
 	if part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
 		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
 	}
-}
-
-// needsToStartOver is the follower's side of addVerdict. It returns why the follower must start over
-// instead of appending the response to its fetch at offset, or nil. The caller holds mu for reading.
-func (p *Partition) needsToStartOver(log Log, offset int64, d *protocol.FetchResponsePartitionData) (*StartOverRequest, error) {
-	if request := p.grantedStartOver(p.state.LeaderEpoch, d); request != nil {
-		return request, nil
-	}
-	if !p.m.cfg.CoordinateCompaction || log.EndOffset() != offset || !p.mayBeCompacted(log, d) {
-		return nil, nil
-	}
-	reason, err := p.checkHistory(log, d)
-	if reason == "" {
-		return nil, err
-	}
-	return &StartOverRequest{LeaderEpoch: p.state.LeaderEpoch, Reason: reason, DamagedOffset: noDamage}, nil
 }
 
 // readForRepair is readLog for a broker that repairs its own replica. The caller holds mu for reading.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/compacted"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
@@ -34,9 +34,9 @@ type recopy struct {
 	isWhole bool
 }
 
-// startOver sets a follower's log aside and replaces it by an empty one. d is the leader's response
-// that calls for it. It fails with ErrNotFollowing while the replica is in the ISR.
-func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchResponsePartitionData) error {
+// startOver sets a follower's log aside and replaces it by an empty one. leaderBytes is the size of
+// the leader's log, or 0 if it does not say, as Kafka does not. It fails with ErrNotFollowing while the replica is in the ISR.
+func (p *Partition) startOver(request StartOverRequest, leaderBytes int64) error {
 	p.mu.Lock()
 	defer p.unlock()
 	if !p.log.isOnline() || p.isLeader() || p.state.LeaderEpoch != request.LeaderEpoch ||
@@ -48,8 +48,7 @@ func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchRespons
 	if r := p.ext.healing.recopy.Load(); r != nil && r.isWhole {
 		p.keepOldLog("the replica had to start over again before this log was compared with its copy")
 	}
-	notice, _ := d.CompactionNotice()
-	copyBytes := cmp.Or(notice.LogBytes, p.log.current.Size()) // a Kafka leader does not say
+	copyBytes := cmp.Or(leaderBytes, p.log.current.Size())
 	if err := p.checkSpaceToStartOver(p.log.current, copyBytes); err != nil {
 		err = fmt.Errorf("the log must be copied again, but %w", err)
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
@@ -201,7 +200,7 @@ func (p *Partition) restoreOldLog(r *recopy, keepCopy bool) {
 		p.m.env.Logger().Error("Replica is offline; check the disk, then restart the broker", "partition", p.Name(), "error", err)
 		return
 	}
-	p.ext.healing.behindSinceMs.Store(notBehind)
+	p.ext.healing.behindSinceMs.Store(compacted.NotBehind)
 	if future := logs.Future(p.Name()); future != nil {
 		p.log.current.PauseCleaning()
 		_ = future.TruncateFullyAndStartAt(0) // an error fails the future log, and with it the move
@@ -216,7 +215,7 @@ func (p *Partition) checkRecopy(s State) {
 	if !slices.Contains(s.ISR, p.m.cfg.NodeID) {
 		return
 	}
-	p.ext.healing.behindSinceMs.Store(notBehind)
+	p.ext.healing.behindSinceMs.Store(compacted.NotBehind)
 	p.finishRecopy()
 	if p.ext.healing.recopy.Load() == nil { // it may have waited for space, until a new leader let it continue
 		p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
