@@ -10,13 +10,9 @@ import (
 // own connection, and without the partition's lock. The goroutine that ends a wait in the purgatory belongs
 // to a producer or a follower, and the lock would hold up the next change of the ISR, and all requests behind that.
 
-// fetch reads the partition for one part of a fetch. If a consumer may not queue for the disk, the fetch
-// goes on as if the partition had no new records.
-func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
-	err := p.fetchOnce(f, part, maxBytes, minOne, firstRead, r)
-	if err != nil || !r.IsDeferred || r.Records.Len > 0 { // the remote tier may have served it
-		return err
-	}
+// queueForDisk follows a consumer's read that has found the disk busy. If the consumer may not queue for the disk,
+// the fetch goes on as if the partition had no new records.
+func (p *Partition) queueForDisk(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
 	log := p.Log()
 	if !firstRead || log == nil || !log.AdmitsRead() {
 		if f.deferred == nil {

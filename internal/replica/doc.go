@@ -40,6 +40,7 @@
 //   - Self-healing handles missed deletions, damage and full disks: healing.go, compaction_*.go,
 //     recopy.go, damage.go, full_follower.go and packages compacted and repair.
 //   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
+//   - Consumers of old records take turns on a busy disk: busy_disk.go.
 //   - Balancing throttles its own copies: balancer.go.
 //
 // # Rules
@@ -47,9 +48,9 @@
 // Called from any goroutine: by the broker's handlers and its metadata publisher, by the
 // coordinators and by the fetchers. ARCHITECTURE.md has the lock order.
 //
-// Never decides the ISR or the leader: the controller does. Never blocks a request's goroutine: a
-// request that must wait goes into the purgatory, which calls it back later. Never reads a clock
-// other than env's.
+// Never decides the ISR or the leader: the controller does. Never reads a clock other than env's. Blocks a
+// request's goroutine only for the disk, as when a consumer queues for it. A request that must wait for records or
+// for the followers goes into the purgatory, which calls it back later.
 //
 // Fetch sessions and streams are part of this package because a separate package would need access to
 // private state in both directions. A session subscribes to changes of its partitions. The leader, in

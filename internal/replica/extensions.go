@@ -126,6 +126,17 @@ func (p *Partition) afterFollowerRead(log Log, f *Fetch, part *FetchPart, r *Fet
 	p.addVerdict(log, f, part, r, needsNotice)
 }
 
+// readSegments reads the log's files. It may refuse a consumer with env.ErrDiskBusy. The caller holds mu for reading.
+func (p *Partition) readSegments(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+	return p.readFiles(log, f, part, maxBytes, minOne, upTo)
+}
+
+// onBusyDisk follows such a refusal. It may block until the disk has been read, and then reads the partition again.
+// The caller holds no lock.
+func (p *Partition) onBusyDisk(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
+	return p.queueForDisk(f, part, maxBytes, minOne, firstRead, r)
+}
+
 // serveRepair serves a broker that repairs its own replica, which is no follower. The caller holds mu for reading.
 func (p *Partition) serveRepair(f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
 	return p.readForRepair(f, part, maxBytes, minOne, r)

@@ -16,7 +16,16 @@ import (
 // being a follower. Kafka calls it the debugging consumer.
 const AnyReplicaReader int32 = -2
 
-// fetchOnce reads the partition for one part of a fetch.
+// fetch reads the partition for one part of a fetch.
+func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
+	err := p.fetchOnce(f, part, maxBytes, minOne, firstRead, r)
+	if err != nil || !r.IsDeferred || r.Records.Len > 0 { // the remote tier may have served it
+		return err
+	}
+	return p.onBusyDisk(f, part, maxBytes, minOne, firstRead, r)
+}
+
+// fetchOnce is fetch without a wait for a busy disk.
 func (p *Partition) fetchOnce(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
 	if part.TopicID != uuid.Zero && part.TopicID != p.ID {
 		return kerr.InconsistentTopicId
@@ -165,7 +174,7 @@ func (p *Partition) readLocal(log Log, f *Fetch, part *FetchPart, readLimit int6
 		}
 	}
 	if !f.deferred[p] {
-		region, err := p.readFiles(log, f, part, maxBytes, minOne, readLimit)
+		region, err := p.readSegments(log, f, part, maxBytes, minOne, readLimit)
 		if !errors.Is(err, env.ErrDiskBusy) {
 			return region, err
 		}
