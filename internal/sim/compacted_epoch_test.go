@@ -233,3 +233,21 @@ func (r *tableRun) throttleLeader(m *Member, rate string) {
 	}}}, 1)
 	r.must(err)
 }
+
+// batchFrom returns the batch that holds an offset, or else the next one. It returns nil if none is readable.
+func batchFrom(log replica.Log, offset int64) record.Batch {
+	region, err := log.Read(offset, 1, true, log.EndOffset())
+	if err != nil {
+		return nil
+	}
+	defer region.Release()
+	b, err := region.Bytes()
+	if err != nil {
+		return nil
+	}
+	batch, _, err := record.Next(b)
+	if err != nil {
+		return nil
+	}
+	return batch
+}

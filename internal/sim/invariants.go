@@ -7,7 +7,6 @@ import (
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -141,17 +140,14 @@ func (c *invariantChecker) noteEpochStarts(key partitionKey, log replica.Log, fr
 	}
 }
 
-// checkEpochStarts checks that no replica has a record of an earlier epoch below its high watermark, where a
-// later epoch was committed. It relies on no other replica, so no gap in another log hides such a record.
+// checkEpochStarts checks that no replica has an earlier epoch below its high watermark, where a later epoch was
+// committed. That also holds where compaction has removed the records.
 func (c *invariantChecker) checkEpochStarts(m *Member, p *replica.Partition) error {
 	log := p.Log()
 	for _, e := range c.epochs[partitionKey{p.ID, p.Index}] {
-		if e.Start < log.StartOffset() || e.Start >= log.HighWatermark() || log.EpochAt(e.Start) >= e.Epoch {
-			continue
-		}
-		if b := batchFrom(log, e.Start); b != nil && b.LeaderEpoch() < e.Epoch {
-			return fmt.Errorf("invariant 10: %s has a record of epoch %d at offset %d of %s, but epoch %d was committed from offset %d on",
-				m.name, b.LeaderEpoch(), b.LastOffset(), p.Name(), e.Epoch, e.Start)
+		if epoch := log.EpochAt(e.Start); e.Start >= log.StartOffset() && e.Start < log.HighWatermark() && epoch < e.Epoch {
+			return fmt.Errorf("invariant 10: %s has epoch %d at offset %d of %s, but epoch %d was committed from there on",
+				m.name, epoch, e.Start, p.Name(), e.Epoch)
 		}
 	}
 	return nil
@@ -182,24 +178,6 @@ func (c *invariantChecker) checkFollower(m *Member, p *replica.Partition) error 
 			m.name, followerEpoch, last, p.Name(), l.name, leaderEpoch)
 	}
 	return nil
-}
-
-// batchFrom returns the batch that holds an offset, or else the next one. It returns nil if none is readable.
-func batchFrom(log replica.Log, offset int64) record.Batch {
-	region, err := log.Read(offset, 1, true, log.EndOffset())
-	if err != nil {
-		return nil
-	}
-	defer region.Release()
-	b, err := region.Bytes()
-	if err != nil {
-		return nil
-	}
-	batch, _, err := record.Next(b)
-	if err != nil {
-		return nil
-	}
-	return batch
 }
 
 // checkImage checks the partitions in an image that is newer than any checked before.
