@@ -41,7 +41,7 @@ type catchUp struct {
 
 // followed identifies the log of one leader.
 type followed struct {
-	fetcher.Leadership
+	leadership
 	topicID uuid.UUID
 }
 
@@ -169,7 +169,7 @@ func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[sto
 				continue
 			}
 			tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
-			f := followed{fetcher.Leadership{TopicPartition: tp, Epoch: p.LeaderEpoch}, t.ID}
+			f := followed{leadership{TopicPartition: tp, Epoch: p.LeaderEpoch}, t.ID}
 			behind, isOffline := n.lagOf(f)
 			isLagging := !isOffline && (behind.toTarget != 0 || !isInISR)
 			n.catchUp.awaited[key] = isLagging
@@ -184,7 +184,7 @@ func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[sto
 		}
 	}
 	for _, leader := range slices.Sorted(maps.Keys(unasked)) {
-		n.catchUp.askTargets(leader, unasked[leader])
+		n.askTargets(leader, unasked[leader])
 	}
 	return lagging, lags
 }
@@ -208,17 +208,19 @@ func (n *Node) lagOf(f followed) (behind lag, isOffline bool) {
 	return behind, false
 }
 
-// askTargets sends a leader one request at a time. The next probe repeats what has failed. The caller holds mu.
-func (c *catchUp) askTargets(leader int32, logs []followed) {
+// askTargets sends a leader one request at a time. The next probe repeats what has failed. The caller holds catchUp.mu.
+func (n *Node) askTargets(leader int32, logs []followed) {
+	c := &n.catchUp
 	if c.asking[leader] {
 		return
 	}
 	c.asking[leader] = true
-	partitions := make([]fetcher.Leadership, len(logs))
+	partitions := make([]leadership, len(logs))
 	for i, f := range logs {
-		partitions[i] = f.Leadership
+		partitions[i] = f.leadership
 	}
-	c.fetchers.AskLogEnds(leader, partitions, func(ends map[storage.TopicPartition]int64) {
+	client, timeout := c.fetchers.NewClient(leader, "readiness")
+	newLogEndQuery(n.cfg.NodeID, partitions).run(n.env, client, timeout, func(ends map[storage.TopicPartition]int64) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.asking, leader)

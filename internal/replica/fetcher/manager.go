@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -157,4 +158,14 @@ func (m *Manager) address(broker int32) string {
 
 func (id fetcherID) String() string {
 	return "fetcher-" + strconv.Itoa(id.shard) + "-" + strconv.Itoa(int(id.leader))
+}
+
+// NewClient returns a connection to a leader for other requests than fetches, and their timeout. A fetcher's own
+// connection can have many seconds of records ahead of a response. The caller closes it.
+func (m *Manager) NewClient(leader int32, purpose string) (*rpc.Client, time.Duration) {
+	return m.cfg.Dialer.NewClient(m.env, rpc.Peer{
+		Name:     fmt.Sprint("broker ", leader),
+		ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, purpose),
+		Address:  func() string { return m.address(leader) },
+	}), m.cfg.Timeout
 }

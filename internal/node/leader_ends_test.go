@@ -1,4 +1,4 @@
-package fetcher
+package node
 
 import (
 	"math"
@@ -27,9 +27,9 @@ func TestLogEndOfALeaderThatLacksItsEpoch(t *testing.T) {
 		var leader checkpoint.LeaderEpochs
 		leader.Replace(c.epochs)
 		tp := replica.TopicPartition{Topic: "t"}
-		q := newLogEndQuery([]Leadership{{tp, c.leaderEpoch}})
+		q := newLogEndQuery(1, []leadership{{tp, c.leaderEpoch}})
 		for requests := 0; len(q.searches) > 0 && requests < c.maxRequests; requests++ {
-			epoch, end := leader.EndOffsetFor(q.request(1).Topics[0].Partitions[0].LeaderEpoch, c.end)
+			epoch, end := leader.EndOffsetFor(q.request().Topics[0].Partitions[0].LeaderEpoch, c.end)
 			q.apply(&protocol.OffsetForLeaderEpochResponse{Topics: []protocol.OffsetForLeaderEpochResponseOffsetForLeaderTopicResult{{
 				Topic: "t", Partitions: []protocol.OffsetForLeaderEpochResponseEpochEndOffset{{LeaderEpoch: epoch, EndOffset: end}},
 			}}})
