@@ -143,7 +143,8 @@ func TestRecopyAndRecoveryKeepTheEpochStarts(t *testing.T) {
 	r.awaitInSync()
 	r.expect(r.raised(condition.RecopyingReplica) > 0, "inconclusive: no replica has copied the log again")
 	leader, _, _ := r.roles()
-	r.expectGap(away, r.logOf(leader).LatestEpochStart())
+	_, secondStart := r.logOf(leader).EndOffsetForEpoch(0)
+	r.expectGap(away, secondStart)
 	r.expectSameEpochs(away, leader)
 	r.Kill(away)
 	r.must(away.machine.Disk().RemoveFile(path.Join(path.Dir(r.logOf(away).Dir()), "recovery-point-offset-checkpoint")))
@@ -192,7 +193,7 @@ func TestFollowersOfAMirrorLearnAnEpochThatBeginsInAGap(t *testing.T) {
 	for _, id := range state().ISR {
 		log := r.dst.broker(id).node.Logs().Log(replica.TopicPartition{Topic: "t"})
 		r.expect(batchFrom(log, 1).BaseOffset() > 1, "inconclusive: broker %d has no gap", id)
-		r.expect(log.LatestEpochStart() == 1, "broker %d has the last epoch from %d on, want 1", id, log.LatestEpochStart())
+		r.expect(log.EpochAt(1) == log.LatestEpoch(), "broker %d has the epochs %v, want the last from offset 1 on", id, log.EpochsBetween(0, 100))
 	}
 }
 

@@ -25,8 +25,9 @@ func TestOnlyOttlaGetsPrivateFieldsWithoutARequestField(t *testing.T) {
 		fetch.Topics = []protocol.FetchRequestFetchTopic{{Topic: "t", Partitions: []protocol.FetchRequestFetchPartition{part}}}
 		fetched, err := r.request(leader, fetch, 12)
 		r.must(err)
-		if data := fetched.(*protocol.FetchResponse).Responses[0].Partitions[0]; len(data.UnknownTags) != want || len(data.Records) == 0 {
-			t.Errorf("a follower that is behind gets %d bytes and the private fields %v, want %d", len(data.Records), data.UnknownTags, want)
+		const fieldsOfAPartition = 2 // the compaction notice, and the starts of the leader epochs
+		if data := fetched.(*protocol.FetchResponse).Responses[0].Partitions[0]; len(data.UnknownTags) != want*fieldsOfAPartition || len(data.Records) == 0 {
+			t.Errorf("a follower that is behind gets %d bytes and the private fields %v, want %d", len(data.Records), data.UnknownTags, want*fieldsOfAPartition)
 		}
 		dirs, err := r.request(leader, protocol.NewDescribeLogDirsRequest(), 4)
 		r.must(err)

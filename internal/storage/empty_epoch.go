@@ -1,7 +1,5 @@
 package storage
 
-import "github.com/ottla-io/ottla/internal/storage/checkpoint"
-
 // A log's last leader epoch has no records if its replica led without appending, or if all records
 // were deleted. Kafka drops that epoch when it loads the log. A replica keeps it until it follows a
 // leader again, because it tells an election that a longer log of an earlier epoch is outdated.
@@ -9,11 +7,11 @@ import "github.com/ottla-io/ottla/internal/storage/checkpoint"
 // keepEmptyEpoch restores the stored epoch that starts at the log end offset. It reports whether the
 // file names epochs beyond that offset. The file must then be rewritten before the log grows, or a
 // later crash could make one of them look like the log's last epoch.
-func (ld *loader) keepEmptyEpoch(stored []checkpoint.EpochStart) (lostEpochs bool) {
+func (ld *loader) keepEmptyEpoch() (lostEpochs bool) {
 	if !ld.opts.KeepEmptyEpoch {
 		return false
 	}
-	for _, e := range stored {
+	for _, e := range ld.storedEpochs {
 		if e.Start == ld.logEnd && e.Epoch > ld.l.epochs.Latest() {
 			ld.l.loaded.keptEmptyEpoch = ld.l.epochs.Assign(e.Epoch, e.Start)
 		}

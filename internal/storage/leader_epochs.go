@@ -17,9 +17,6 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 // EpochAt returns the leader epoch of the record at offset, or -1.
 func (l *Log) EpochAt(offset int64) int32 { return l.epochs.At(offset) }
 
-// LatestEpochStart returns the offset at which the latest leader epoch began, or -1.
-func (l *Log) LatestEpochStart() int64 { return l.epochs.LatestStart() }
-
 // EpochsBetween returns the leader epochs of the offsets in [from, to), which a copy of them passes to AppendUnflushed.
 func (l *Log) EpochsBetween(from, to int64) []checkpoint.EpochStart {
 	return l.epochs.Between(from, to)

@@ -184,7 +184,7 @@ func (ld *loader) run() error {
 		return err
 	}
 	l.epochs.TruncateEnd(ld.logEnd)
-	lostEpochs := ld.keepEmptyEpoch(ld.storedEpochs)
+	lostEpochs := ld.keepEmptyEpoch()
 	// Provisional settings do not say whether the log is tiered and so still needs its older
 	// epochs. Log.Claim drops those epochs once the real settings are known.
 	if !ld.opts.Config.Provisional {

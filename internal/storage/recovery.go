@@ -230,7 +230,9 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 			batchErr = &DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
-		ld.replayEpoch(b)
+		// An epoch that began in the gap before the batch keeps its stored start. That gap may span segments.
+		ld.l.epochs.AssignBatch(checkpoint.EpochStart{Epoch: b.LeaderEpoch(), Start: b.BaseOffset()}, ld.replayedTo, ld.storedEpochs)
+		ld.replayedTo = b.NextOffset()
 		if batchErr = ld.replayBatch(s, b, p); batchErr != nil {
 			return false
 		}
@@ -258,13 +260,6 @@ func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int
 		next = ld.segments[i+1].Base
 	}
 	return next
-}
-
-// replayEpoch adds a batch's leader epoch to the log's epochs if it is new. An epoch that began in the gap before the
-// batch keeps its start from the checkpoint file. That gap may reach back into an earlier segment.
-func (ld *loader) replayEpoch(b record.Batch) {
-	ld.l.epochs.AssignBatch(checkpoint.EpochStart{Epoch: b.LeaderEpoch(), Start: b.BaseOffset()}, ld.replayedTo, ld.storedEpochs)
-	ld.replayedTo = b.NextOffset()
 }
 
 func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64) error {

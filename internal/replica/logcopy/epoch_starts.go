@@ -15,7 +15,7 @@ import (
 // EpochStarts returns the tagged field for a follower that gets the offsets in [from, to) of the leader's log. It
 // returns nil for the usual follower, which knows an epoch and is past the start of the leader's last one.
 func EpochStarts(leader *storage.Log, from, to int64, followerHasEpoch bool) []byte {
-	if followerHasEpoch && from > leader.LatestEpochStart() {
+	if followerHasEpoch && leader.EpochAt(from-1) == leader.LatestEpoch() {
 		return nil
 	}
 	return checkpoint.EncodeLeaderEpochs(leader.EpochsBetween(from, to))

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"strconv"
@@ -163,45 +164,23 @@ func firstAbove(entries []EpochStart, epoch int32) int {
 }
 
 // Between returns the epochs of the offsets in [from, to). An epoch that began below from starts at from.
-func (c *LeaderEpochs) Between(from, to int64) []EpochStart {
+func (c *LeaderEpochs) Between(from, to int64) (epochs []EpochStart) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	first := sort.Search(len(c.entries), func(i int) bool { return c.entries[i].Start > from })
-	var epochs []EpochStart
-	for _, e := range c.entries[max(first-1, 0):] {
-		if e.Start >= to {
-			break
+	for _, e := range c.entries[max(firstAbove(c.entries, c.AtLocked(from))-1, 0):] {
+		if e.Start < to {
+			epochs = append(epochs, EpochStart{e.Epoch, max(e.Start, from)})
 		}
-		epochs = append(epochs, EpochStart{e.Epoch, max(e.Start, from)})
 	}
 	return epochs
 }
 
-// LatestStart returns the start of the last epoch, or -1.
-func (c *LeaderEpochs) LatestStart() int64 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if n := len(c.entries); n > 0 {
-		return c.entries[n-1].Start
-	}
-	return -1
-}
-
 // Latest returns the last epoch, or -1.
-func (c *LeaderEpochs) Latest() int32 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return c.LatestLocked()
-}
+func (c *LeaderEpochs) Latest() int32 { return c.At(math.MaxInt64) }
 
 // LatestLocked is Latest without taking mu. The caller must hold the lock of the partition's log
 // instead, which is enough because every change of the epochs is made under that lock.
-func (c *LeaderEpochs) LatestLocked() int32 {
-	if n := len(c.entries); n > 0 {
-		return c.entries[n-1].Epoch
-	}
-	return -1
-}
+func (c *LeaderEpochs) LatestLocked() int32 { return c.AtLocked(math.MaxInt64) }
 
 // EndOffsetFor returns the largest known epoch at or below epoch, and its end offset. It returns
 // -1, -1 if epoch is above all known epochs. An epoch below all of them ends where the first one
