@@ -174,7 +174,7 @@ observe/monitor, observe/console, env/memnet, env/process < cluster < /ottlatest
 # the tools
 NONE < cli/command, cli/java;
 cli/command < cli/progress < cli/partition, cli/quorum;
-cli/command, storage, security/sasl < cli/admin;
+cli/command, protocol, storage, security/sasl < cli/admin;
 cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 )
@@ -19,6 +21,7 @@ const (
 	controller       // it needs the active controller
 	ownClient        // a client that cannot run in virtual time
 	chatty           // its round trips depend on records, or on polling
+	toEnd            // it has --exit-at-end, and may receive a tenth more bytes than with --max-messages
 )
 
 // form is one way to call a command, and what it prints if it works. Forms run at the same time, so each change
@@ -37,6 +40,7 @@ var forms = []form{
 	{"topics --alter --topic grow --partitions 4", `exit 0`, changes | controller},
 	{"topics --delete --topic old.", `exit 0`, changes | controller},
 	{`get-offsets --topic t\d+|solo`, `(t\d+:0:\d+\n.*:1:0\n.*:2:0\n){$TOPICS}`, 0},
+	{"get-offsets --topic t0 --partitions 0 --time max-timestamp", `t0:0:\d\n`, 0},
 	{"delete-records --offset-json-file $DIR/cut.json", `cut-0\tlow_watermark: 1\n.*cut-1\tlow_watermark: 1\n.*cut-2\tlow_watermark: 1\n`, changes},
 	{"configs --describe --entity-type topics", `(?s)(configs for topic t\d+ .*){$TOPICS}`, 0},
 	{"configs --describe --entity-type brokers", `(?s)broker 1 are.*broker 2 are.*Default configs`, 0},
@@ -51,6 +55,7 @@ var forms = []form{
 	{"acls --remove --force --topic c --topic d", `exit 0`, changes | controller},
 	{"delegation-tokens --describe", `errors.(UnsupportedByAuthentication|DelegationTokenDisabled)Exception`, 0},
 	{"groups --list", `(g\d+ +Classic.*\n){$GROUPS}`, 0},
+	{"groups --list --share", `TYPE +PROTOCOL *\ns\d +Share`, 0},
 	{"consumer-groups --list", `(g\d+\n){$GROUPS}`, 0},
 	{"consumer-groups --describe --all-groups", `(?s)(\ng\d+ +solo +0 +0 .*? t0 +0 +0 +5 +5 .*?){$GROUPS}`, 0},
 	{"consumer-groups --describe --all-groups --state", `(?s)(\ng\d+ [^\n]*Empty.*?){$GROUPS}`, 0},
@@ -62,6 +67,7 @@ var forms = []form{
 	{"share-groups --reset-offsets --group s1 --topic t0 --to-latest --execute", `s1 +t0 +0 +5`, changes},
 	{"streams-groups --describe --all-groups", `exit 0`, 0},
 	{"transactions list", `\nx0 .*\n`, 0},
+	{"transactions list --transactional-id-pattern x0", `State\s*\nx0 .*\n[^x]`, 0},
 	{"transactions describe --transactional-id x0", `x0 .*Empty`, 0},
 	{"transactions describe-producers --topic t0 --partition 0", `ProducerId`, 0},
 	{"transactions find-hanging --topic t0", `exit 0`, 0},
@@ -72,6 +78,7 @@ var forms = []form{
 	{"reassign-partitions --list", `exit 0`, controller},
 	{"reassign-partitions --generate --topics-to-move-json-file $DIR/topics.json --broker-list 1,2", `Proposed.*\n.*"moved"`, 0},
 	{"reassign-partitions --execute --additional --throttle 1000000 --reassignment-json-file $DIR/move.json", `Successfully started`, changes | controller},
+	{"reassign-partitions --execute --additional --disallow-replication-factor-change --reassignment-json-file $DIR/same.json", `(?s)replication factor.*exit 1`, changes | controller},
 	{"reassign-partitions --verify --reassignment-json-file $DIR/plan.json", `(?s)(t\d+-0 is completed.*){$TOPICS}Clearing topic-level.*exit 0`, changes | controller},
 	{"reassign-partitions --cancel --reassignment-json-file $DIR/plan.json", `(?s)Clearing topic-level.*exit 0`, changes | controller},
 	{"rebalance --dry-run", `(?i)broker +.*replicas`, controller},
@@ -80,10 +87,11 @@ var forms = []form{
 	{"cluster api-versions", `id: 2 .* -> \(`, 0},
 	{"cluster cluster-id", `Cluster ID`, 0},
 	{"cluster list-endpoints", `\n2 .*unfenced`, 0},
+	{"cluster list-endpoints --include-fenced-brokers", `\n3 .*fenced`, 0},
 	{"cluster unregister --id 99", `errors.BrokerIdNotRegisteredException`, changes | controller},
 	{"cluster unregister-controller --id 99", `NotRegisteredException|does not support`, changes | controller},
 	{"cluster safe-to-stop --id 101", `Node 101 is not safe to stop`, controller},
-	{"container kafka-ready 2 2", `exit 0`, 0},
+	{"container kafka-ready 2 $READY", `exit 0`, 0},
 	{"features describe", `Feature: metadata.version`, 0},
 	{"features upgrade --feature group.version=1 --dry-run", `can be upgraded`, changes | controller},
 	{"features downgrade --feature transaction.version=1 --dry-run", `can be downgraded`, changes | controller},
@@ -104,6 +112,7 @@ var forms = []form{
 	{"migrate check $DIR/controller.properties", `(?i)blocker`, ownClient | controller},
 	{"console-producer --topic sink", `exit 0`, ownClient | changes | controller},
 	{"console-consumer --topic t0 --from-beginning --max-messages 5", `total of 5 `, ownClient},
+	{"console-consumer --topic big --from-beginning --exit-at-end --formatter org.apache.kafka.tools.consumer.NoOpMessageFormatter", `total of $BIG messages\nexit 0`, ownClient | toEnd},
 	{"console-share-consumer --topic t0 --group s0 --max-messages 1", `total of 1 `, ownClient | changes},
 	{"producer-perf-test --topic sink --num-records 1 --record-size 1 --throughput -1", `1 records sent`, ownClient | changes | controller},
 	{"consumer-perf-test --topic t0 --num-records 5 --timeout 100000", `, 5, `, ownClient},
@@ -127,11 +136,13 @@ var forms = []form{
 
 // condition is a state of the cluster, or of the way to it.
 type condition struct {
-	name    string
-	scale   int
-	secured bool
-	always  bool // it runs without the tag thorough too
-	arrange func(w *world)
+	name          string
+	scale         int
+	secured       bool
+	way           way
+	hasBigBatches bool // the topic big has 15 MB
+	always        bool // it runs without the tag thorough too
+	arrange       func(w *world)
 	// meanwhile runs when the commands have found their leaders and coordinators, and before they reach broker 3.
 	meanwhile func(w *world)
 	// wait is what a command may take in virtual time besides its round trips.
@@ -139,8 +150,44 @@ type condition struct {
 	// instead replaces the wanted output of the forms that have a trait, or of all without one.
 	instead string
 	of      trait
+	orUsual bool // in a secured cluster, the usual output is right too
 	// except replaces that of the forms that start with a text.
 	except map[string]string
+}
+
+var allWell = map[string]string{"health": `(?s)^Healthy.*exit 0`, "explain problems": `(?s)Healthy.*exit 0`}
+
+// These forms need an API or a field that came with Kafka 4.0 or later, or with one of 2.8 to 3.9.
+var (
+	since40 = []string{
+		"reassign-partitions --execute --additional --disallow", "transactions list --transactional-id-pattern", "cluster list-endpoints --include",
+		"share-groups", "console-share-consumer",
+	}
+	since28 = []string{
+		"get-offsets .*max-timestamp", "groups --list --share",
+		"client-metrics --describe", "cluster (unregister|safe-to-stop)", "explain (group|quorum)", "features .*--dry-run", "metadata-(shell|quorum [^-])",
+		"metadata-quorum --command", "transactions (list|describe|abort|find)",
+	}
+)
+
+// kraft39 adds the APIs of KRaft to those that Kafka 3.9 serves with ZooKeeper.
+func kraft39() *kversion.Versions {
+	versions := kversion.V3_9_0()
+	for key, highest := range map[kmsg.Key]int16{
+		kmsg.DescribeQuorum: 2, kmsg.FetchSnapshot: 1, kmsg.UnregisterBroker: 0, kmsg.ListConfigResources: 0,
+		kmsg.DescribeTopicPartitions: 0, kmsg.AddRaftVoter: 0, kmsg.RemoveRaftVoter: 0,
+	} {
+		versions.SetMaxKeyVersion(key.Int16(), highest)
+	}
+	return versions
+}
+
+// refusing adds to wanted that some forms say that the cluster is too old.
+func refusing(starts []string, wanted map[string]string) map[string]string {
+	for _, start := range starts {
+		wanted[start] = `does not support`
+	}
+	return wanted
 }
 
 var conditions = []condition{
@@ -150,8 +197,8 @@ var conditions = []condition{
 	{name: "a dead broker", always: true, arrange: (*world).killBroker, wait: 3 * time.Second, except: map[string]string{
 		"consumer-groups --describe --all-groups$":   `(?s)(\ng\d+ +solo +0 +0 +- +- .*? t0 +0 +0 +5 +5 .*?){$GROUPS}solo-0: no leader.*exit 0`,
 		"consumer-groups --reset-offsets --group g0": `(?s)r0 +t0 +0 +5.*group g0: partition solo-0: no leader`,
-		"health":                        `(?s)Unhealthy.*solo-0.*exit 1`,
-		"reassign-partitions --execute": `(?s)Successfully started.*broker 3 is down.*exit 0`,
+		"health": `(?s)Unhealthy.*solo-0.*exit 1`,
+		"reassign-partitions --execute --additional --throttle": `(?s)Successfully started.*broker 3 is down.*exit 0`,
 	}},
 	{name: "a frozen broker", arrange: func(w *world) { w.Node(3).Freeze() }, wait: 18 * time.Second},
 	{name: "the first address is cut off from the controller", always: true, arrange: (*world).cutOffFirstAddress, wait: 10 * time.Second},
@@ -174,6 +221,25 @@ var conditions = []condition{
 		"reassign-partitions --(verify|cancel)":   `(?s)TopicAuthorizationException: topic t1: .*Changed the throttle of topic t0, t2`,
 		"rebalance":                               `TOPIC_AUTHORIZATION_FAILED.*hidden`,
 	}},
+	{name: "300 ms away with TLS and SCRAM", secured: true, way: way{hasTLS: true, delay: 300 * time.Millisecond}, wait: 4 * time.Second, except: allWell},
+	{name: "a narrow link", hasBigBatches: true, way: way{bytesPerSecond: 2_000_000}, wait: time.Second, except: allWell},
+	{name: "a quota", hasBigBatches: true, arrange: (*world).setQuota},
+	{
+		name: "a slow login", secured: true, way: way{loginDelay: 11 * time.Second}, wait: 4*11*time.Second + time.Second, except: allWell,
+		arrange: func(w *world) { w.logIn("admin", "secret", "request.timeout.ms=60000") },
+	},
+	{name: "the APIs of Kafka 3.9", always: true, way: way{versions: kraft39()}, except: refusing(since40, map[string]string{})},
+	{name: "the APIs of Kafka 2.7", way: way{versions: kversion.V2_7_0()}, except: refusing(slices.Concat(since40, since28), map[string]string{
+		"groups --list$": `(g\d+ +Unknown.*\n){$GROUPS}`, "metadata-quorum --bootstrap-controller": `does not serve`,
+	})},
+	{
+		name: "rights to one prefix", secured: true, arrange: func(w *world) { w.logIn("narrow", "secret") }, wait: time.Second,
+		instead: refusal.String(), orUsual: true, except: map[string]string{
+			"(consumer-)?groups --list$":                `^(GROUP.*\n)?(g\d.*\n){$GROUPS}exit 0`,
+			"(transactions list|groups --list --share)": `^\w+.*\nexit 0`,
+			"consumer-groups --describe --all-groups$":  `(?s)(\ng\d+ +t0 +0 +0 +5 +5 .*?){$GROUPS}`,
+		},
+	},
 	{name: "a wrong password", secured: true, arrange: func(w *world) { w.logIn("limited", "wrong") }, wait: time.Second, instead: `(?i)authentication.failed`},
 	{name: "no login", secured: true, arrange: func(w *world) { w.logIn("", "") }, wait: time.Second, instead: `is SASL missing|set security.protocol`},
 	{

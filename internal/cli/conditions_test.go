@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
@@ -28,7 +28,9 @@ const (
 	// command's duration counts its sequential round trips.
 	roundTrip                     = 100 * time.Millisecond
 	maxRoundTrips, maxChattyTrips = 20, 150
-	longestSilence                = 4*time.Second + maxRoundTrips*roundTrip
+	longestSilence                = 4 * time.Second // besides those round trips
+	// usualBytes is what a command may receive that reads no large topic.
+	usualBytes = 400_000
 )
 
 func TestToolsUnderConditions(t *testing.T) {
@@ -57,7 +59,11 @@ func (c condition) run(t *testing.T, isVirtual bool) {
 	if c.arrange != nil {
 		c.arrange(w)
 	}
-	w.delay = roundTrip
+	w.way = c.way
+	w.vars["READY"] = fmt.Sprint(2 + int((4*c.way.delay+2*c.way.loginDelay).Seconds())*2) // the user's own limit, in seconds
+	if isVirtual {
+		w.way.delay = max(w.way.delay, roundTrip)
+	}
 	if c.meanwhile != nil {
 		w.gate = make(chan struct{})
 	}
@@ -82,7 +88,7 @@ func (c condition) check(w *world, f form) {
 	if c.instead != "" && f.traits&c.of == c.of {
 		want += "|" + c.instead
 	}
-	if c.instead != "" && c.secured {
+	if c.instead != "" && c.secured && !c.orUsual {
 		want = c.instead
 	}
 	for start, other := range c.except {
@@ -94,17 +100,47 @@ func (c condition) check(w *world, f form) {
 	if f.traits&chatty != 0 {
 		trips = maxChattyTrips
 	}
+	maxBytes := func() int64 { return int64(max(c.scale, 1)) * usualBytes }
+	if f.traits&toEnd != 0 {
+		maxBytes = w.startCounting(f.args)
+	}
 	began := time.Now()
-	output, silence := w.call(w.t.Context(), f.args)
-	switch took := time.Since(began); {
+	output, silence, seen := w.call(w.t.Context(), f.args)
+	switch took, limit := time.Since(began), maxBytes(); {
 	case !regexp.MustCompile(w.expand(want)).MatchString(output):
 		w.t.Errorf("%s: want %s in:\n%s", f.args, want, excerpt(output))
 	case f.traits&changes == 0 && strings.Contains(output, "take effect"):
 		w.t.Errorf("%s changes nothing, but says:\n%s", f.args, excerpt(output))
-	case w.isVirtual && took > c.wait+time.Duration(trips)*roundTrip:
-		w.t.Errorf("%s took as long as %d round trips:\n%s", f.args, took/roundTrip, excerpt(output))
-	case w.isVirtual && silence > longestSilence && f.traits&chatty == 0:
+	case strings.Contains(output, "was not sent") && !strings.Contains(want, "does not support"):
+		w.t.Errorf("%s needs a newer version than it should:\n%s", f.args, excerpt(output))
+	case w.isVirtual && took > c.wait+time.Duration(trips)*w.way.delay:
+		w.t.Errorf("%s took as long as %d round trips:\n%s", f.args, took/w.way.delay, excerpt(output))
+	case seen.bytes.Load() > limit:
+		w.t.Errorf("%s received %d bytes, more than %d", f.args, seen.bytes.Load(), limit)
+	case seen.denials.Load() > 0 && !refusal.MatchString(output):
+		w.t.Errorf("%s caused %d denials, and reports none:\n%s", f.args, seen.denials.Load(), excerpt(output))
+	case f.traits&toEnd != 0:
+		w.t.Logf("%s received %d bytes of at most %d in %v", f.args, seen.bytes.Load(), limit, took.Round(time.Second))
+	case w.isVirtual && silence > longestSilence+maxRoundTrips*w.way.delay && f.traits&chatty == 0:
 		w.t.Errorf("%s was silent for %v:\n%s", f.args, silence, excerpt(output))
+	}
+}
+
+// refusal matches the output of a command that tells its user of a missing right.
+var refusal = regexp.MustCompile(`(?i)authoriz|this user|lacks|no ACL allows`)
+
+// startCounting runs a consumer with --max-messages in place of --exit-at-end. The result waits for it, and returns the
+// bytes that --exit-at-end may receive: a tenth more, and what it takes to find the ends.
+func (w *world) startCounting(args string) (limit func() int64) {
+	const lookupBytes = 20_000
+	counted := make(chan int64, 1)
+	go func() {
+		_, _, seen := w.call(w.t.Context(), strings.Replace(args, "--exit-at-end", "--max-messages $BIG --command-property client.id=counter", 1))
+		counted <- seen.bytes.Load()
+	}()
+	return func() int64 {
+		bytes := <-counted
+		return bytes + max(bytes/10, lookupBytes)
 	}
 }
 
@@ -187,7 +223,9 @@ type world struct {
 	t         *testing.T
 	isVirtual bool
 	vars      map[string]string
-	delay     time.Duration
+	other     *ottlatest.Cluster // at the address otherCluster, without a delay
+	way       way
+	tls       string        // the client's settings for it
 	gate      chan struct{} // holds connections to broker 3 back until it is closed
 }
 
@@ -198,6 +236,9 @@ func newWorld(t *testing.T, c condition, isVirtual bool) *world {
 	}
 	if isVirtual {
 		options = append(options, ottlatest.InMemory())
+	}
+	if c.way.hasTLS {
+		options = append(options, ottlatest.TLS())
 	}
 	if c.secured {
 		options = append(options, limitedUser()...)
@@ -210,11 +251,18 @@ func newWorld(t *testing.T, c condition, isVirtual bool) *world {
 	}
 	w := &world{Cluster: ottlatest.Start(t, options...), t: t, isVirtual: isVirtual}
 	w.vars = map[string]string{"DIR": t.TempDir(), "BROKERS": w.BootstrapServers(), "BROKER": w.Addrs()[0], "CONTROLLERS": w.Node(101).Addr()}
+	if c.way.hasTLS {
+		file, err := os.ReadFile(w.ClientFile())
+		needs(t, err)
+		w.tls = string(file) + "\n"
+		w.way.hasTLS = true // for the commands that fill the cluster
+	}
 	w.logIn("", "")
 	if c.secured {
 		w.logIn("admin", "secret")
 	}
 	w.fill(4*max(c.scale, 1), 3*max(c.scale, 1))
+	w.fillBig(c.hasBigBatches && !isVirtual)
 	return w
 }
 
@@ -230,14 +278,36 @@ func limitedUser() []ottlatest.Option {
 	for _, r := range []ottlatest.Resource{ottlatest.OnCluster(), ottlatest.OnTopic("*"), ottlatest.OnGroup("*"), ottlatest.OnTransactionalID("*")} {
 		options = append(options, ottlatest.Allow(user, "All", r))
 	}
-	return options
+	return append(options, ottlatest.User("narrow", "secret"),
+		ottlatest.Allow("narrow", "All", ottlatest.OnTopic("t*")), ottlatest.Allow("narrow", "All", ottlatest.OnGroup("g*")))
+}
+
+// fillBig writes 15 MB in batches of 500 kB, or else three small records.
+func (w *world) fillBig(isBig bool) {
+	if !isBig {
+		w.vars["BIG"] = "3"
+		w.Produce("big", ottlatest.Record{}, ottlatest.Record{Partition: 1}, ottlatest.Record{Partition: 2})
+		return
+	}
+	w.vars["BIG"] = "15000"
+	client, err := kgo.NewClient(kgo.SeedBrokers(w.Addrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	needs(w.t, err)
+	defer client.Close()
+	for batch := range int32(30) {
+		written := kgo.AbortingFirstErrPromise(client)
+		for range 500 {
+			client.Produce(w.t.Context(), &kgo.Record{Topic: "big", Partition: batch % 3, Value: make([]byte, 1000)}, written.Promise())
+		}
+		needs(w.t, cmp.Or(client.Flush(w.t.Context()), written.Err()))
+	}
 }
 
 func (w *world) fill(topics, groups int) {
 	w.vars["TOPICS"], w.vars["GROUPS"] = fmt.Sprint(topics), fmt.Sprint(groups)
 	do := func(args string) { w.expect(w.t.Context(), args, `exit 0`) }
 	const spread = "1:2:3,2:3:1,3:1:2"
-	placed := map[string]string{"solo": "3", "moved": "1:3", "shrunk": "1:2:3", "cut": "1:2,2:1,3:1", "hidden": "1", "grow": "1", "sink": "1", "old0": "1", "old1": "1", "old2": "1"}
+	placed := map[string]string{"big": "1:2,2:1,3:1", "solo": "3", "moved": "1:3", "shrunk": "1:2:3", "cut": "1:2,2:1,3:1", "hidden": "1", "grow": "1", "sink": "1", "old0": "1", "old1": "1", "old2": "1"}
 	var plan []string
 	for i := range topics {
 		placed[fmt.Sprint("t", i)] = spread
@@ -264,6 +334,7 @@ func (w *world) fill(topics, groups int) {
 	}
 	w.write("plan.json", `{"partitions":[`+strings.Join(plan, ",")+`]}`)
 	w.write("move.json", `{"partitions":[{"topic":"shrunk","partition":0,"replicas":[1,2]}]}`)
+	w.write("same.json", `{"partitions":[{"topic":"moved","partition":0,"replicas":[1]}]}`)
 	w.write("topics.json", `{"topics":[{"topic":"hidden"},{"topic":"moved"}]}`)
 	w.write("cut.json", `{"partitions":[{"topic":"cut","partition":0,"offset":1},{"topic":"cut","partition":1,"offset":-1},{"topic":"cut","partition":2,"offset":1}]}`)
 }
@@ -274,12 +345,17 @@ func (w *world) write(name, text string) {
 	}
 }
 
-func (w *world) logIn(user, password string) {
+func (w *world) logIn(user, password string, settings ...string) {
 	var login string
 	if user != "" {
 		login = fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
 			"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;\n", user, password)
 	}
+	if w.tls != "" {
+		login = w.tls + fmt.Sprintf("sasl.mechanism=SCRAM-SHA-256\n"+
+			"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n", user, password)
+	}
+	login += strings.Join(settings, "\n") + "\n"
 	w.write("client.properties", login)
 	w.write("controller.properties", login+w.expand("node.id=101\nprocess.roles=controller\ncontroller.listener.names=CONTROLLER\n"+
 		"listeners=CONTROLLER://$CONTROLLERS\ncontroller.quorum.bootstrap.servers=$CONTROLLERS\nlog.dirs=")+filepath.Join(w.Node(101).Dir(), "data"))
@@ -287,6 +363,8 @@ func (w *world) logIn(user, password string) {
 
 // blackHole drops packets in virtual time.
 const blackHole = "127.0.0.1:1"
+
+const otherCluster = "127.0.0.1:2"
 
 func (w *world) addSilentAddress() {
 	address := blackHole
@@ -296,6 +374,10 @@ func (w *world) addSilentAddress() {
 	for _, name := range []string{"BROKERS", "CONTROLLERS"} {
 		w.vars[name] = address + "," + w.vars[name]
 	}
+}
+
+func (w *world) setQuota() {
+	w.expect(w.t.Context(), "configs --alter --entity-type clients --entity-default --add-config consumer_byte_rate=200000", `exit 0`)
 }
 
 func (w *world) killBroker() {
@@ -314,13 +396,13 @@ func (w *world) expand(text string) string {
 }
 
 func (w *world) expect(ctx context.Context, args, want string) {
-	if output, _ := w.call(ctx, args); !regexp.MustCompile(w.expand(want)).MatchString(output) {
+	if output, _, _ := w.call(ctx, args); !regexp.MustCompile(w.expand(want)).MatchString(output) {
 		w.t.Errorf("%s: want %s in:\n%s", args, want, excerpt(output))
 	}
 }
 
-// call returns a command's standard output, standard error and exit code, and how long standard error was empty.
-func (w *world) call(ctx context.Context, args string) (output string, silence time.Duration) {
+// call returns a command's standard output, standard error and exit code, how long standard error was empty, and its traffic.
+func (w *world) call(ctx context.Context, args string) (output string, silence time.Duration, seen *traffic) {
 	var flags string
 	if !strings.Contains(args, "--bootstrap-controller") {
 		flags += " --bootstrap-server $BROKERS"
@@ -332,16 +414,15 @@ func (w *world) call(ctx context.Context, args string) (output string, silence t
 	}
 	before, after, _ := strings.Cut(args, "$FLAGS")
 	args = before + flags + after
-	if w.isVirtual {
-		ctx = admin.WithDialer(ctx, w.dial)
-	}
+	seen = new(traffic)
+	ctx = admin.WithDialer(ctx, relay{w, w.way, seen}.dial)
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	var stdout, stderr timedOutput
 	began := time.Now()
 	code := run(ctx, strings.Fields("ottla "+w.expand(args)), strings.NewReader("line\n"), &stdout, &stderr)
 	fmt.Fprintln(&stderr, "exit", code)
-	return string(stdout.text) + string(stderr.text), stderr.first.Sub(began)
+	return string(stdout.text) + string(stderr.text), stderr.first.Sub(began), seen
 }
 
 type timedOutput struct {
@@ -356,49 +437,4 @@ func (o *timedOutput) Write(p []byte) (int, error) {
 	o.first = cmp.Or(o.first, time.Now())
 	o.text = append(o.text, p...)
 	return len(p), nil
-}
-
-// dial connects with a delay, and delays what the node sends.
-func (w *world) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if address == blackHole || (w.gate != nil && address == w.Addrs()[2]) {
-		select {
-		case <-w.gate:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	delay := w.delay
-	time.Sleep(delay)
-	node, err := w.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	tool, way := net.Pipe()
-	packets := make(chan packet, 256)
-	go func() {
-		defer node.Close()
-		_, _ = io.Copy(node, way)
-	}()
-	go func() {
-		defer close(packets)
-		for buffer := make([]byte, 16<<10); ; {
-			n, err := node.Read(buffer)
-			if err != nil {
-				return
-			}
-			packets <- packet{slices.Clone(buffer[:n]), time.Now().Add(delay)}
-		}
-	}()
-	go func() {
-		defer way.Close()
-		for p := range packets {
-			time.Sleep(time.Until(p.due))
-			_, _ = way.Write(p.data)
-		}
-	}()
-	return tool, nil
 }

@@ -14,11 +14,9 @@ import (
 )
 
 const (
-	// maxInFlight bounds the pipelined batches of one node.
+	// maxInFlight is how many batches may wait for one node's responses at the same time.
 	maxInFlight = 512
-	// failoverTime is enough for a cluster with default settings to fence a broker and move its leaderships.
-	failoverTime = 15 * time.Second
-	// silentFor is how long a node that has been waited for in vain is not tried again.
+	// silentFor is how long the client remembers that a node was silent. Until then, requests for that node fail at once.
 	silentFor = time.Minute
 )
 
@@ -42,9 +40,11 @@ type Done struct{}
 
 var errLeftOut = errors.New("the broker left it out of its response")
 
-// Each sends items in batches to the nodes of a route, all in parallel, and returns a result for every item. It
-// follows the items that move. send runs on many goroutines, and gets its keys in the given order. It sets their
-// results, and its error counts for those that it has not set.
+// Each sends items in batches to the nodes of a route, all in parallel, and returns a result for every item. If an
+// item moves, as a partition does when its leader changes, Each finds the new node and sends the item again.
+//
+// The function send makes the request for one batch. It runs on many goroutines, and gets its keys in the given
+// order. It stores their results in out, and its own error becomes the result of each key that it has not stored.
 func Each[K comparable, V any](ctx context.Context, route Route[K], keys []K, send func(n Node, keys []K, out Results[K, V]) error) Results[K, V] {
 	a := route.client
 	results := make(Results[K, V], len(keys))
@@ -94,7 +94,7 @@ func Singly[K comparable, V any](ctx context.Context, route Route[K], keys []K, 
 	})
 }
 
-// sendAll is one round of Each.
+// sendAll sends each key once to its owner, in batches of the given size, and waits for all responses.
 func sendAll[K comparable, V any](owners Results[K, Node], keys []K, size int, send func(Node, []K, Results[K, V]) error) Results[K, V] {
 	round, byNode := make(Results[K, V], len(keys)), map[Node][]K{}
 	for _, key := range keys {
@@ -136,36 +136,35 @@ func (a *Client) patienceWith(err error, owner Result[Node], moved []error) time
 	case errors.Is(owner.Err, kerr.LeaderNotAvailable): // the controller has found no leader, so none is on its way
 		return min(quiet, a.Timeout)
 	case errors.Is(owner.Err, kerr.CoordinatorNotAvailable): // its topic may just be being created
-		return a.failoverWait()
+		return a.FailoverWait()
 	case owner.Value.Address == "", errors.As(err, new(givenUp)): // Ask or Node.Request has done the waiting
 		return 0
 	case mayRetry(err), slices.ContainsFunc(moved, func(target error) bool { return errors.Is(err, target) }):
-		return a.Timeout
+		return a.patience()
 	}
 	return 0
 }
 
-func (a *Client) failoverWait() time.Duration { return clamp(a.Timeout/4, failoverTime, a.Timeout) }
-
-// Node is where a batch goes. Without an address, it is any node.
+// Node is the destination of a batch. A Node without an address stands for any node of the cluster.
 type Node struct {
 	ID      int32
 	Address string
 	client  *Client
 }
 
-// nodeOutage is a run of failures of one node.
+// nodeOutage records since when all requests to one node have failed, and the latest failure.
 type nodeOutage struct {
 	since, latest time.Time
 	err           NodeError
 }
 
-// givenUp is the failure of a node that the cluster has had the time to replace.
+// givenUp marks a failure that Each must not retry: the node has failed for longer than a failover takes.
 type givenUp struct{ error }
 
 func (g givenUp) Unwrap() error { return g.error }
 
-// Request implements kmsg.Requestor. All requests of a client share one wait for a node that does not respond.
+// Request implements kmsg.Requestor with one attempt. A silent node gets FailoverWait once, for all requests of the
+// client together, so a command with ten steps does not wait ten times.
 func (n Node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	a := n.client
 	if n.Address == "" {
@@ -178,11 +177,11 @@ func (n Node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 	if outage == nil || time.Since(outage.latest) > silentFor {
 		outage = &nodeOutage{since: began}
 	}
-	left := a.failoverWait() - began.Sub(outage.since)
+	left := a.FailoverWait() - began.Sub(outage.since)
 	if left <= 0 && outage.err.Cause == Silent {
 		return nil, n.giveUp(&outage.err)
 	}
-	resp, err := a.send(ctx, n.Address, req, max(left, quiet))
+	resp, err := a.send(ctx, n.Address, req, a.FirstByteWait(max(left, quiet)), a.patience())
 	failure, hasFailed := errors.AsType[*NodeError](err)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -192,13 +191,13 @@ func (n Node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		return resp, err
 	case ctx.Err() != nil:
 		return nil, err
-	case failure.Cause == Silent && failure.Sent && apis[failure.API].viaController: // the node may not be at fault
+	case failure.Cause == Silent && failure.Sent && failure.api.viaController: // the controller may be at fault, so the node keeps its record
 		return nil, givenUp{err}
 	}
 	next := &nodeOutage{outage.since, time.Now(), *failure}
 	next.err.Sent = failure.Sent && !OutcomeUnknown(failure) // the requests that get this error have changed nothing
 	next.err.waited = time.Since(outage.since).Round(time.Second)
-	if failure.Sent && outage.latest.IsZero() { // it may itself have waited for a frozen broker, so it gets another attempt
+	if failure.Sent && outage.latest.IsZero() { // the node may have waited for a frozen broker, so its wait starts again
 		next.since = time.Now()
 	}
 	a.outages[n.Address] = next

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,16 +19,19 @@ import (
 )
 
 const (
-	// headStart is how long an address is tried alone. A long list shares maxHeadStarts.
+	// headStart is how long the client probes one address before it also probes the next. For a long list it is
+	// shorter, so that all head starts together take at most maxHeadStarts.
 	headStart, maxHeadStarts = 250 * time.Millisecond, 1500 * time.Millisecond
-	// loginProofs is how often a listener must close at the first request to count as one that needs a login.
-	// A broker that is just stopping does so once.
+	// loginProofs is how often a listener must close the connection at the first request, before the client concludes
+	// that it needs a SASL login. One time is not enough, because a broker that is stopping does the same.
 	loginProofs = 3
+	// handshakeWait is how long franz-go by default waits for each response of a login.
+	handshakeWait = 10 * time.Second
 )
 
-// Connect returns the address of a node that responds, which the client keeps. It tries for Timeout.
+// Connect returns the address of the client's home. If there is none, it looks for a responding node for up to Timeout.
 func (a *Client) Connect(ctx context.Context) (address string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	ctx, cancel := a.Within(ctx, a.Hurry)
 	defer cancel()
 	return a.connect(ctx, "connecting")
 }
@@ -39,7 +41,7 @@ func (a *Client) connect(ctx context.Context, call string) (string, error) {
 	home := a.home
 	a.mu.Unlock()
 	if home != "" {
-		return home, nil
+		return home, a.checkOneCluster()
 	}
 	home, err := a.race(ctx, true /* retries */)
 	if mayRetry(err) {
@@ -54,20 +56,22 @@ func (a *Client) setHome(address string) {
 	a.home = address
 }
 
-// leave gives up an address that has failed a request. It might win the next race, and fail again, so it starts last.
+// leave gives up a home that has failed a request. That node might respond to a probe and fail again, so the next
+// search for a home tries it last.
 func (a *Client) leave(address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.home == address {
 		a.home = ""
 	}
-	if !a.Controllers { // no other controller stands in for the active one
+	if address != "" && !a.Controllers { // no other controller stands in for the active one
 		a.failed = append(slices.DeleteFunc(a.failed, func(other string) bool { return other == address }), address)
 	}
 }
 
-// standsAside reports whether a broker withholds Metadata, as one does that is cut off from the controllers and
-// has been replaced. It would call itself unfenced, and hold a request for the controller until the timeout.
+// standsAside reports whether a broker gives no response to Metadata. An Ottla broker behaves so when it is cut off from
+// the controllers and others have taken over its partitions. Such a broker would still list itself as unfenced, and
+// would hold a request for the controller until the timeout.
 func (a *Client) standsAside(ctx context.Context, address string) bool {
 	a.mu.Lock()
 	isVetted := a.vetted == address
@@ -75,7 +79,7 @@ func (a *Client) standsAside(ctx context.Context, address string) bool {
 	if isVetted || a.Controllers {
 		return false
 	}
-	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	req := noTopics()
 	_, err := a.Send(ctx, address, req)
 	if err == nil {
 		a.noteServed(address, req)
@@ -91,7 +95,7 @@ func (a *Client) noteServed(address string, req kmsg.Request) {
 	}
 }
 
-// candidates are the seeds, then the other nodes that are known, and then those that have failed.
+// candidates returns the addresses to probe: the seeds, then the other known nodes, and last those that have failed.
 func (a *Client) candidates() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,37 +109,69 @@ func (a *Client) candidates() []string {
 	return all
 }
 
-// race probes the candidates, each a moment after the one before, and keeps the first that responds. Once one
-// has rejected the client, the others get only their head starts: the settings are probably wrong for all.
+// race probes the candidates, each a moment after the one before, and makes the first that responds the home. Once a
+// node has rejected the client, the others get only maxHeadStarts, because the settings are probably wrong for all.
+//
+// The winner may belong to another cluster than a node that it has overtaken. So race also waits for the earlier
+// candidates that have sent a byte, and the other probes go on for a moment in the background.
 func (a *Client) race(ctx context.Context, retries bool) (string, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	candidates := a.candidates()
-	delay := min(headStart, maxHeadStarts/time.Duration(len(candidates)))
-	errs := make([]error, len(candidates))
-	var probes sync.WaitGroup
+	probing, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(a.closed, func() { stop(nil) })
+	detach := context.AfterFunc(ctx, func() { stop(context.Cause(ctx)) })
+	defer detach()
+	undecided, decide := context.WithCancel(probing)
+	defer decide()
+	began, candidates := time.Now(), a.candidates()
+	errs, ended := make([]error, len(candidates)), []chan struct{}{}
+	var winner atomic.Pointer[string]
 	for i, address := range candidates {
-		failed, markFailed := context.WithTimeout(ctx, delay)
-		probes.Go(func() {
-			errs[i] = a.probeUntil(ctx, address, retries, markFailed)
+		if i > 0 && undecided.Err() != nil {
+			break
+		}
+		done := make(chan struct{})
+		ended = append(ended, done)
+		failed, markFailed := context.WithTimeout(undecided, min(headStart, maxHeadStarts/time.Duration(len(candidates))))
+		go func() {
+			defer close(done)
+			errs[i] = a.probeUntil(probing, address, func() bool {
+				markFailed()
+				return retries && winner.Load() == nil
+			})
 			if errs[i] == nil {
-				cancel()
+				winner.CompareAndSwap(nil, &address)
+				decide()
 			} else if Rejected(errs[i]) {
-				time.AfterFunc(maxHeadStarts, cancel)
+				time.AfterFunc(maxHeadStarts, func() { stop(nil) })
 			}
-		})
+		}()
 		<-failed.Done()
 	}
-	probes.Wait()
-	if i := slices.Index(errs, nil); i >= 0 {
-		a.setHome(candidates[i])
-		return candidates[i], nil
+	for _, done := range ended {
+		select {
+		case <-done:
+		case <-undecided.Done():
+		}
+		if winner.Load() == nil {
+			<-done
+		}
 	}
-	return "", errs[max(0, slices.IndexFunc(errs, Rejected))]
+	home := winner.Load()
+	if home == nil {
+		stop(nil)
+		return "", errs[max(0, slices.IndexFunc(errs, Rejected))]
+	}
+	time.AfterFunc(maxHeadStarts, func() { stop(nil) })
+	for i, done := range ended[:slices.Index(candidates, *home)] {
+		if a.HasHeard(candidates[i], began) {
+			<-done
+		}
+	}
+	a.setHome(*home)
+	return *home, a.checkOneCluster()
 }
 
-// probeUntil probes an address, and with retries goes on until it responds, rejects the client, or ctx ends.
-func (a *Client) probeUntil(ctx context.Context, address string, retries bool, onFailure func()) error {
+// probeUntil probes an address until it responds, rejects the client, or ctx ends. After each failure it asks goesOn.
+func (a *Client) probeUntil(ctx context.Context, address string, goesOn func() bool) error {
 	var last error
 	began, told := time.Now(), false
 	for tries := 0; ; tries++ {
@@ -143,39 +179,39 @@ func (a *Client) probeUntil(ctx context.Context, address string, retries bool, o
 		if err == nil {
 			return nil
 		}
-		onFailure()
-		if !retries || !mayRetry(err) {
+		if !goesOn() || !mayRetry(err) {
 			return err
 		}
 		if ctx.Err() != nil {
 			return cmp.Or(last, err) // the deadline has cut this attempt short
 		}
 		last = err
-		if !told && time.Since(began) > min(quiet, a.Timeout/20) {
+		if !told && time.Since(began) > min(quiet, a.patience()/20) {
 			told = true
-			a.tell(fmt.Sprintf("%v; trying for %v", err, a.Timeout))
+			a.tell(fmt.Sprintf("%v; trying for %v", err, a.patience().Round(100*time.Millisecond)))
 		}
 		Pause(ctx, tries)
 	}
 }
 
-// Probe checks the way to an address: name, connection, TLS, login and one request. It fails with a *NodeError.
+// Probe resolves an address, connects, logs in and sends one request. If a step fails, the error is a *NodeError.
 func (a *Client) Probe(ctx context.Context, address string) error {
-	node := direct{a, address}
-	cluster, err := a.clusterRequest(false).RequestWith(ctx, node)
+	node := a.At(address, cmp.Or(a.Hurry, a.Timeout))
+	req := a.clusterRequest(false)
+	cluster, err := req.RequestWith(ctx, node)
 	for proofs := 1; closedAtFirstRequest(err); proofs++ {
 		if proofs == loginProofs {
 			return &NodeError{Address: address, Cause: LoginFailed, Err: errors.Unwrap(err)}
 		}
-		cluster, err = a.clusterRequest(false).RequestWith(ctx, node)
+		cluster, err = req.RequestWith(ctx, node)
 	}
-	if errors.Is(err, kerr.UnsupportedVersion) { // a broker before Kafka 2.8
-		return nil
+	if errors.Is(err, kerr.UnsupportedVersion) { // a broker before Kafka 2.8, or Redpanda
+		return a.probeByMetadata(ctx, address)
 	}
 	if err != nil {
 		return err
 	}
-	a.learnCluster(cluster)
+	a.noteCluster(address, cluster.ClusterID, cluster.ClusterAuthorizedOperations)
 	if cluster.ErrorCode == 0 && !a.Controllers {
 		return nil
 	}
@@ -189,31 +225,75 @@ func (a *Client) Probe(ctx context.Context, address string) error {
 	return err
 }
 
+func (a *Client) probeByMetadata(ctx context.Context, address string) error {
+	if len(a.Seeds) == 1 { // no other cluster can be in the list, so the tool's first request does as well
+		return nil
+	}
+	resp, err := noTopics().RequestWith(ctx, a.At(address, cmp.Or(a.Hurry, a.Timeout)))
+	if err == nil && resp.ClusterID != nil {
+		a.noteCluster(address, *resp.ClusterID, 0)
+	}
+	return err
+}
+
+// noTopics returns a Metadata request for the brokers alone.
+func noTopics() *kmsg.MetadataRequest {
+	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+}
+
+// noteCluster stores what a probe has learned: a node's cluster id, and the user's rights on the cluster as a bit set.
+func (a *Client) noteCluster(address, id string, rights int32) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if id != "" {
+		a.clusters[id] = address
+		a.actsAsBroker = rights&(1<<kmsg.ACLOperationClusterAction) != 0
+	}
+}
+
+// ErrTwoClusters marks the error of a client that has reached nodes of different clusters.
+var ErrTwoClusters = errors.New("the bootstrap addresses belong to different clusters")
+
+// checkOneCluster fails once nodes have reported different cluster ids.
+func (a *Client) checkOneCluster() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.clusters) < 2 {
+		return nil
+	}
+	ids := slices.Sorted(maps.Keys(a.clusters))
+	return fmt.Errorf("%w: %s has the cluster id %.40q, and %s has %.40q; list the nodes of one cluster",
+		ErrTwoClusters, a.clusters[ids[0]], ids[0], a.clusters[ids[1]], ids[1])
+}
+
 func closedAtFirstRequest(err error) bool {
 	e, ok := errors.AsType[*NodeError](err)
 	return ok && e.Sent && errors.As(err, new(*kgo.ErrFirstReadEOF))
 }
 
-// NewAPIVersionsRequest returns a request that brokers accept.
+// NewAPIVersionsRequest returns an ApiVersions request with the software name and version that brokers demand.
 func NewAPIVersionsRequest() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", command.OttlaVersion()
 	return req
 }
 
-// FindSeed returns a seed that responds, for a tool with a client of its own. It tries each once, and returns an
-// error only for a mistake that such a client would retry for ever. Call Options first.
+// FindSeed returns a bootstrap address that responds, or "", for a tool that has its own client, such as a consumer.
+// It tries each address once. It returns an error only for a mistake that such a client would retry for ever, such as
+// a wrong password. Call Options first.
 func (s *Settings) FindSeed(ctx context.Context, streams *command.Streams) (seed string, err error) {
 	a := s.newClient(streams)
 	defer a.Close()
-	a.Timeout = silence + quiet
+	a.Hurry = silence + quiet
 	if s.Has("security.protocol") && !s.Is("security.protocol", "PLAINTEXT") {
-		a.Timeout = s.Millis("socket.connection.setup.timeout.ms")
+		a.Hurry = s.Millis("socket.connection.setup.timeout.ms")
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	a.Timeout = max(a.Hurry, s.Millis("request.timeout.ms"))
+	ctx, cancel := a.Within(ctx, a.Hurry)
 	defer cancel()
 	seed, err = a.race(ctx, false /* retries */)
-	if Rejected(err) {
+	s.stepTime = a.links.stepTime()
+	if Rejected(err) || errors.Is(err, ErrTwoClusters) {
 		return "", err
 	}
 	if seed != "" && len(s.seeds) > 1 && a.standsAside(ctx, seed) { // the tool's client then tries them all
@@ -222,17 +302,21 @@ func (s *Settings) FindSeed(ctx context.Context, streams *command.Streams) (seed
 	return seed, a.checkServed(seed, kmsg.Metadata.Int16())
 }
 
-// Reach returns the options with which a producer or a consumer starts at the seed of FindSeed, and tells of outages.
+// Reach calls FindSeed, and returns options for a producer or a consumer. With them the client starts at the address
+// that has responded, allows for a slow login, and prints a line when it loses all brokers.
 func (s *Settings) Reach(ctx context.Context, streams *command.Streams) ([]kgo.Opt, error) {
 	seed, err := s.FindSeed(ctx, streams)
-	opts := []kgo.Opt{kgo.WithHooks(NewOutage(streams.Err))}
+	opts := []kgo.Opt{kgo.WithHooks(NewOutage(streams.Err)), kgo.WithContext(context.WithoutCancel(ctx))}
+	if s.stepTime > handshakeWait && (s.role&producers != 0 || !s.Has("request.timeout.ms")) {
+		opts = append(opts, kgo.RequestTimeoutOverhead(clamp(s.Millis("request.timeout.ms"), handshakeWait, min(s.stepTime, maxTimeout))))
+	}
 	if seed != "" && len(s.seeds) > 1 {
 		opts = append(opts, kgo.SeedBrokers(seed), kgo.WithHooks(&otherSeeds{kept: seed, all: s.seeds}))
 	}
 	return opts, err
 }
 
-// otherSeeds gives a client all its seeds back when the one that it has kept fails.
+// otherSeeds is a hook that gives a client its whole bootstrap list when the address from FindSeed fails.
 type otherSeeds struct {
 	kept   string
 	all    []string

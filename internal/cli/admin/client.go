@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -13,25 +12,32 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
-// Client is a tool's way to a cluster. It keeps one node that responds for the requests that any node serves, and
-// connects to the others as they are needed. Any goroutine may use it once its fields are set.
+// Client sends a tool's requests to a cluster. It keeps one responding node, its home, for the requests that any node
+// serves, and connects to the others as they are needed. Any goroutine may use it once its fields are set.
 type Client struct {
-	*command.Streams // of the tool; Err learns what the client waits for
+	*command.Streams // the tool's; the client prints to Err what it waits for
 	Seeds            []string
 	Props            map[string]string // of --command-config
-	Timeout          time.Duration     // of one request with its retries, never of a command
+	Timeout          time.Duration     // the user's limit for one request with its retries, never for a whole command
 	Controllers      bool              // the seeds are controllers
+	// Hurry, if set, makes the client give up sooner than Timeout, unless the network or the logins are slow. It is
+	// for a command that reports a failed node, instead of waiting until the node returns.
+	Hurry time.Duration
 
 	settings *Settings
 	opts     []kgo.Opt
+	links    *links
+	closed   context.Context
+	close    context.CancelFunc
 
 	mu           sync.Mutex
-	links        map[linkKey]*link
-	home         string                                      // the address that is kept; empty until one responds
+	home         string                                      // empty until a node responds
 	vetted       string                                      // the address that has last served Metadata
-	failed       []string                                    // the brokers that have failed while they were kept, the latest last
+	failed       []string                                    // the brokers that have failed as the home, the latest last
 	addresses    map[int32]string                            // of the nodes, from the latest response that lists them
-	served       map[string][]kmsg.ApiVersionsResponseApiKey // by the controller at an address
+	served       map[string][]kmsg.ApiVersionsResponseApiKey // the APIs of the controller at an address
+	clusters     map[string]string                           // for each cluster id that was seen, an address that has it
+	actsAsBroker bool                                        // the user has ClusterAction, as all have without an authorizer
 	coordinators map[coordinatorKey]Node
 	outages      map[string]*nodeOutage
 
@@ -62,35 +68,43 @@ func (s *Settings) AdminClient(streams *command.Streams) *Client {
 	return a
 }
 
-// newClient needs an earlier call of Options.
+// newClient returns a client without a Timeout. Call Options first.
 func (s *Settings) newClient(streams *command.Streams) *Client {
-	return &Client{
-		Streams: streams, Seeds: s.seeds, settings: s, opts: s.connection,
-		links: map[linkKey]*link{}, served: map[string][]kmsg.ApiVersionsResponseApiKey{},
+	a := &Client{
+		Streams: streams, Seeds: s.seeds, settings: s, opts: s.connection, links: &links{byKey: map[linkKey]*link{}},
+		served: map[string][]kmsg.ApiVersionsResponseApiKey{}, clusters: map[string]string{},
 		coordinators: map[coordinatorKey]Node{}, outages: map[string]*nodeOutage{}, told: map[string]bool{},
 	}
+	a.closed, a.close = context.WithCancel(context.Background())
+	return a
+}
+
+// Via returns a client whose home is an address that has just responded. It shares the connections of a, so the caller
+// closes only a.
+func (a *Client) Via(address string) *Client {
+	via := a.settings.newClient(a.Streams)
+	via.Seeds, via.home = []string{address}, address
+	via.Timeout, via.Hurry = a.Timeout, a.Hurry
+	via.links, via.closed = a.links, a.closed
+	return via
 }
 
 // Close ends the connections.
 func (a *Client) Close() {
-	a.mu.Lock()
-	links := maps.Clone(a.links)
-	a.mu.Unlock()
-	for key, l := range links {
-		a.drop(key, l)
-	}
+	a.close()
+	a.links.close()
 }
 
-// Request is Ask for the typed method RequestWith of kmsg's requests.
+// Request calls Ask. It makes the client a kmsg.Requestor, so that callers can write req.RequestWith(ctx, client).
 func (a *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return a.Ask(ctx, kmsg.NameForKey(req.Key()), req)
 }
 
-// Ask sends a request that any node serves, and names it call in errors. It tries for Timeout, since a script may
-// start a broker and its first tool at the same time. After NOT_CONTROLLER it goes on to the controller, and if
-// it finds none, the result is that response.
+// Ask sends a request that any node serves. Errors refer to the request by the name in call. Ask retries for up to
+// Timeout, since a script may start a broker and its first tool at the same time. After NOT_CONTROLLER it sends the
+// request to the active controller. If it finds none in time, it returns the response with that error code.
 func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	ctx, cancel := a.Within(ctx, a.Hurry)
 	defer cancel()
 	var refusal kmsg.Response
 	var failure error
@@ -100,7 +114,8 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 		if err != nil {
 			return nil, keepUnknown(failure, err)
 		}
-		if key := kmsg.Key(req.Key()); tries == 0 && (apis[key].viaController || key == kmsg.DescribeCluster) && a.standsAside(ctx, address) {
+		needsCurrentBroker := apiOf(req).viaController || kmsg.Key(req.Key()) == kmsg.DescribeCluster
+		if tries == 0 && needsCurrentBroker && a.standsAside(ctx, address) {
 			a.leave(address)
 			continue
 		}
@@ -130,12 +145,39 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 	}
 }
 
-// Pause waits before a retry, the longer the more tries there were. It reports false if ctx ends first.
-func Pause(ctx context.Context, tries int) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(min(20*time.Millisecond<<min(tries, 6), time.Second)):
-		return true
+// Retry repeats a step of several requests, for up to Timeout, while it fails with an error that isTransient accepts.
+// Each repetition goes to another broker. It must be safe to run the step twice.
+func (a *Client) Retry(ctx context.Context, isTransient func(error) bool, step func(isRetry bool) error) error {
+	began := time.Now()
+	for tries := 0; ; tries++ {
+		err := step(tries > 0)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return ctx.Err()
+		case !isTransient(err), time.Since(began) > a.Timeout:
+			return err
+		case !Pause(ctx, tries):
+			return ctx.Err()
+		}
+		a.mu.Lock()
+		home := a.home
+		a.mu.Unlock()
+		a.leave(home)
 	}
+}
+
+// AtAnyBroker calls try with the address of the home. After an error that isTransient accepts, it goes on to another
+// broker, until it has made as many attempts as there are brokers. It is for requests that must reach the same broker.
+func (a *Client) AtAnyBroker(ctx context.Context, isTransient func(error) bool, try func(address string) error) (err error) {
+	for range a.candidates() {
+		var address string
+		if address, err = a.Connect(ctx); err != nil {
+			return err
+		}
+		if err = try(address); !isTransient(err) || ctx.Err() != nil {
+			return err
+		}
+		a.leave(address)
+	}
+	return err
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// configRoute sends what concerns one broker to that broker, which alone can describe and check it.
+// configRoute returns the route of config resources. With toBroker, each name is a broker's id and goes to that broker,
+// because only that broker can describe and check its settings.
 func (a *Client) configRoute(toBroker bool) Route[string] {
 	route := ToAny[string](a, ResourcesPerRequest)
 	if !toBroker {
@@ -66,7 +67,7 @@ func (a *Client) DescribeConfigs(ctx context.Context, q ConfigQuery, names []str
 	})
 }
 
-// ConfigValues returns one setting of each resource; "" where it has none.
+// ConfigValues returns the value of one setting for each resource, or "" if the resource does not have that setting.
 func (a *Client) ConfigValues(ctx context.Context, kind kmsg.ConfigResourceType, key string, names []string) Results[string, string] {
 	values := Results[string, string]{}
 	for name, r := range a.DescribeConfigs(ctx, ConfigQuery{Type: kind, Keys: []string{key}}, names) {

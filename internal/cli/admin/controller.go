@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// moveToController keeps the controller from now on, if the nodes know one. A broker in ZooKeeper mode does
-// not forward requests, and the active controller can change.
+// moveToController makes the active controller the client's home, if the nodes know one. That is needed when the
+// active controller has changed, and in ZooKeeper mode, where a broker does not forward requests.
 func (a *Client) moveToController(ctx context.Context) {
 	_, id, err := a.listNodes(ctx)
 	if address := a.node(id).Address; err == nil && address != "" {

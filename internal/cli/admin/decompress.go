@@ -36,7 +36,7 @@ func (d batchDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType
 
 const decompressFlag = "max-decompressed-bytes"
 
-// tooLarge is the cause of an error about a batch above the limit.
+// tooLarge returns the reason to give for a batch that decompresses to more than the limit.
 func (d batchDecompressor) tooLarge() error {
 	if d.maxBytes == 0 { // the tool lacks the flag
 		return record.ErrTooLarge
@@ -59,13 +59,13 @@ func (s *Settings) ReadDecompressFlag(cmd *cobra.Command) error {
 	return err
 }
 
-// Decompressor has the limit for one batch.
+// Decompressor returns a decompressor that enforces the limit for one batch.
 func (s *Settings) Decompressor() kgo.Decompressor { return s.decompressor }
 
 // ExplainTooLarge words franz-go's error for a batch above the limit, and returns any other as it is.
 func ExplainTooLarge(err error) error { return batchDecompressor{}.explain(err) }
 
-// ExplainTooLarge is the function of that name, with the limit of the settings.
+// ExplainTooLarge rewords franz-go's error for a batch above the limit of these settings, and returns any other as it is.
 func (s *Settings) ExplainTooLarge(err error) error { return s.decompressor.explain(err) }
 
 func (d batchDecompressor) explain(err error) error {
@@ -160,7 +160,7 @@ type ShareDecompressor struct {
 	failure atomic.Pointer[error]
 }
 
-// ShareDecompressor returns one with the limit of the settings.
+// ShareDecompressor returns a share consumer's decompressor, with these settings' limit for one batch.
 func (s *Settings) ShareDecompressor() *ShareDecompressor {
 	return &ShareDecompressor{batch: s.decompressor}
 }

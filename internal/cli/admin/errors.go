@@ -12,15 +12,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Cause is the step at which the way to a node has failed.
+// errUnsupported is for the files in which the name kerr belongs to Ottla's own table of errors.
+var errUnsupported = kerr.UnsupportedVersion
+
+// Cause says why a request got no response.
 type Cause int
 
-// The causes. The zero value is that of an error which is no *NodeError.
+// The causes. CauseOf returns 0 for an error that is no *NodeError.
 const (
-	Unresolved  Cause = iota + 1 // the host's name
+	Unresolved  Cause = iota + 1 // the host name has no address
 	Unreachable                  // the connection was refused, or there is no route
 	Closed                       // the node closed it; during the handshake, often because only one side uses TLS
 	Silent                       // no connection or no response in time
@@ -33,11 +35,11 @@ const (
 // NodeError is a request's failure to get a response.
 type NodeError struct {
 	Address string
-	API     kmsg.Key
 	Cause   Cause
 	Sent    bool // the connection and the login worked, and the request may have arrived
 	Err     error
 
+	api    api
 	waited time.Duration
 }
 
@@ -46,13 +48,13 @@ func (e *NodeError) Error() string {
 	switch {
 	case e.Cause == NotServed:
 		return fmt.Sprintf("%s does not serve %s requests, so it is probably a controller; "+
-			"give a broker's address, or use --bootstrap-controller if the tool has it", e.Address, e.API.Name())
+			"give a broker's address, or use --bootstrap-controller if the tool has it", e.Address, e.api.name)
 	case errors.Is(e.Err, kerr.IllegalSaslState):
 		return fmt.Sprintf("%v The listener at %s takes no SASL login; check security.protocol in the client's properties", e.Err, e.Address)
 	case e.Cause == Interrupted:
 		text = "interrupted"
 	case e.Cause == Silent && e.Sent:
-		text = fmt.Sprintf("%s: no response within %v to %s", e.Address, e.waited, describeAPI(e.API))
+		text = fmt.Sprintf("%s: no response within %v to %s", e.Address, e.waited, e.api.description())
 	case e.Cause == Silent:
 		text = fmt.Sprintf("%s: no response within %v", e.Address, e.waited)
 	}
@@ -64,15 +66,16 @@ func (e *NodeError) Error() string {
 
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// nodeError classifies an error of franz-go, which exports none of those that are matched by their text.
+// nodeError turns an error of franz-go into a *NodeError with its cause. It matches some errors by their text, because
+// franz-go does not export them.
 func nodeError(ctx context.Context, address string, req *tracked, waited time.Duration, err error) error {
-	e := &NodeError{Address: address, API: kmsg.Key(req.Key()), Cause: Closed, Sent: req.sent.Load(), Err: err, waited: waited.Round(100 * time.Millisecond)}
+	e := &NodeError{Address: address, api: req.api, Cause: Closed, Sent: req.sent.Load(), Err: err, waited: waited.Round(100 * time.Millisecond)}
 	op, isOp := errors.AsType[*net.OpError](err)
 	switch {
 	case strings.Contains(err.Error(), "too long to encode"):
 		return err
-	case errors.Is(err, kerr.UnsupportedVersion), strings.Contains(err.Error(), "broker is too old"):
-		return kerr.UnsupportedVersion
+	case errors.Is(err, kerr.UnsupportedVersion), IsTooOld(err):
+		return Error{kerr.UnsupportedVersion.Code, fmt.Sprintf("the node does not support %s (UNSUPPORTED_VERSION); it needs a newer release", req.name)}
 	case isTLSFailure(err), strings.Contains(err.Error(), "tls alert record"):
 		e.Cause = TLSFailed
 	case isLoginFailure(err):
@@ -90,6 +93,9 @@ func nodeError(ctx context.Context, address string, req *tracked, waited time.Du
 	}
 	return e
 }
+
+// IsTooOld reports whether franz-go has refused to send a request, because the broker does not serve its API.
+func IsTooOld(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
 
 func isTLSFailure(err error) bool {
 	alert, ok := errors.AsType[*net.OpError](err)
@@ -119,11 +125,11 @@ var errUnconfirmed = errors.New("the change was sent, and may still take effect"
 // OutcomeUnknown reports whether a change was sent, and neither confirmed nor refused.
 func OutcomeUnknown(err error) bool {
 	e, ok := errors.AsType[*NodeError](err)
-	return (ok && e.Sent && apis[e.API].effect != reads) || errors.Is(err, errUnconfirmed)
+	return (ok && e.Sent && e.api.effect != reads) || errors.Is(err, errUnconfirmed)
 }
 
-// WriteError is AnswerError for a change at a coordinator. That also responds with an error if it has written
-// the change, and then cannot commit it in time or loses its partition.
+// WriteError is AnswerError for a change at a coordinator. It marks the outcome as unknown for the codes that a
+// coordinator also returns after it has written the change: it could not commit in time, or it has lost its partition.
 func WriteError(code int16, message *string) error {
 	err := AnswerError(code, message)
 	if code == kerr.CoordinatorNotAvailable.Code || code == kerr.NotCoordinator.Code || code == kerr.RequestTimedOut.Code {
@@ -132,7 +138,7 @@ func WriteError(code int16, message *string) error {
 	return err
 }
 
-// keepUnknown returns the latest failure, which also says if an earlier attempt may take effect.
+// keepUnknown returns the latest failure of a change. If an earlier attempt may still take effect, the error says so.
 func keepUnknown(earlier, latest error) error {
 	if latest != nil && OutcomeUnknown(earlier) && !OutcomeUnknown(latest) {
 		return fmt.Errorf("%w (in an earlier attempt, %w)", latest, errUnconfirmed)
@@ -143,13 +149,14 @@ func keepUnknown(earlier, latest error) error {
 // mayRetry reports whether another attempt can get a response, and cannot apply a change twice.
 func mayRetry(err error) bool {
 	e, ok := errors.AsType[*NodeError](err)
-	if !ok || (e.Sent && apis[e.API].effect == changesOnce) {
+	if !ok || (e.Sent && e.api.effect == changesOnce) {
 		return false
 	}
 	return slices.Contains([]Cause{Unresolved, Unreachable, Closed, Silent}, e.Cause)
 }
 
-// AnswerError is the error of a response with the message that came along, or with that of the client library.
+// AnswerError turns a response's error code into an Error, or into nil for the code 0. The text is the response's
+// message, or else franz-go's description of the code.
 func AnswerError(code int16, message *string) error {
 	if code == 0 {
 		return nil

@@ -19,7 +19,7 @@ import (
 // DefaultBootstrap is where tools look for a cluster when nobody says where it is.
 const DefaultBootstrap = "localhost:9092"
 
-// quiet is how long a tool with time enough tries before it says so: a node may take as long to start.
+// quiet is how long a tool retries before it prints that it is retrying. A node may take that long to start.
 const quiet = time.Second
 
 // Flags adds --bootstrap-server and --command-config to a tool.
@@ -29,7 +29,8 @@ func Flags(cmd *cobra.Command) {
 	cmd.Flags().String("command-config", "", "a properties `file` with client settings")
 }
 
-// Bootstrap is the value of --bootstrap-server; ok is false when Kafka's tool would miss it.
+// Bootstrap returns the value of --bootstrap-server, or DefaultBootstrap without that flag. Under the name of Kafka's
+// script the flag has no default, so ok is then false.
 func Bootstrap(s *command.Streams, cmd *cobra.Command) (value string, ok bool) {
 	if value = command.Text(cmd, "bootstrap-server"); value != "" {
 		return value, true
@@ -40,7 +41,7 @@ func Bootstrap(s *command.Streams, cmd *cobra.Command) (value string, ok bool) {
 	return DefaultBootstrap, true
 }
 
-// RequireBootstrap is the error for a --bootstrap-server that Kafka's tool would miss.
+// RequireBootstrap fails if the tool runs under Kafka's script name without --bootstrap-server.
 func RequireBootstrap(s *command.Streams, cmd *cobra.Command) error {
 	if _, ok := Bootstrap(s, cmd); !ok {
 		return command.Require(cmd, "bootstrap-server")
@@ -48,7 +49,7 @@ func RequireBootstrap(s *command.Streams, cmd *cobra.Command) error {
 	return nil
 }
 
-// Unaddressed says that Kafka's tool would miss --bootstrap-server or --bootstrap-controller.
+// Unaddressed reports whether the tool runs under Kafka's script name with neither --bootstrap-server nor --bootstrap-controller.
 func Unaddressed(s *command.Streams, cmd *cobra.Command) bool {
 	return s.AsKafka && len(command.GivenOf(cmd, "bootstrap-server", "bootstrap-controller")) == 0
 }
@@ -78,7 +79,7 @@ func ParseBootstrap(list string) ([]string, error) {
 	return seeds, nil
 }
 
-// ReadProperties reads the properties file that a flag names; there are none where it names no file.
+// ReadProperties reads a properties file and resolves its placeholders. For an empty name it returns no properties.
 func ReadProperties(file string) (map[string]string, error) { return readProperties(file, true) }
 
 // ReadUnresolved is ReadProperties for settings that go to a node, which resolves their placeholders.
@@ -107,7 +108,8 @@ func readProperties(file string, resolve bool) (map[string]string, error) {
 	return props, nil
 }
 
-// RenamedConfig is the file of --command-config, or of the flag that it replaces: old is about to go, as Kafka's tools say.
+// RenamedConfig returns the file of --command-config, or that of the deprecated flag named old. For that flag it
+// prints the same notice as Kafka's tools.
 func RenamedConfig(s *command.Streams, cmd *cobra.Command, old string) string {
 	file := command.Text(cmd, old)
 	if file == "" {
@@ -117,12 +119,12 @@ func RenamedConfig(s *command.Streams, cmd *cobra.Command, old string) string {
 	return file
 }
 
-// Options are the options of an admin client, from its properties.
+// Options translates the properties of an admin client into franz-go's options.
 func Options(seeds []string, props map[string]string) ([]kgo.Opt, error) {
 	return NewSettings(AdminClient, props, nil).Options(seeds)
 }
 
-// Patience is default.api.timeout.ms.
+// Patience returns default.api.timeout.ms from an admin client's properties, or its default.
 func Patience(props map[string]string) time.Duration {
 	return NewSettings(AdminClient, props, nil).Millis("default.api.timeout.ms")
 }

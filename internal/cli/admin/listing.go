@@ -16,8 +16,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// ListGroups returns the groups of some types and states, or of all, by id. With an error, which names the part
-// that is missing, it still returns the others.
+// ListGroups returns the groups of the given types and states, sorted by id. An empty filter selects all. If some
+// coordinators fail, it returns the other coordinators' groups, and an error that names what is missing.
 func (a *Client) ListGroups(ctx context.Context, types, states []string) ([]kmsg.ListGroupsResponseGroup, error) {
 	groups, err := List(ctx, a, Groups, func(n Node, found map[string]kmsg.ListGroupsResponseGroup) error {
 		resp, err := (&kmsg.ListGroupsRequest{TypesFilter: types, StatesFilter: states}).RequestWith(ctx, n)
@@ -37,8 +37,8 @@ type onlyOffline struct{ error }
 
 func (o onlyOffline) Unwrap() error { return o.error }
 
-// ExcuseOffline turns that error of List into a warning, except with --json. Kafka's tools do not notice such
-// a gap, so scripts expect exit code 0, and only the list on standard output.
+// ExcuseOffline turns an error of List into a warning if the list lacks only partitions without a leader, except with
+// --json. Kafka's tools do not notice such a gap, so scripts expect exit code 0, and only the list on standard output.
 func (a *Client) ExcuseOffline(err error) error {
 	if a.JSON != nil || !errors.As(err, new(onlyOffline)) {
 		return err
@@ -47,9 +47,9 @@ func (a *Client) ExcuseOffline(err error) error {
 	return nil
 }
 
-// List asks all coordinators for what they hold, and returns it by id. A broker's listing silently lacks a
-// partition that is moving or offline, so each partition's leader must show before and after it that it is the
-// coordinator. A user who may not describe the coordinators' topic gets the brokers' plain listings.
+// List asks all coordinators for their groups or transactions, and returns those sorted by id. A broker's listing
+// silently lacks a partition of the coordinators' topic that is moving or offline. So List probes each partition's
+// leader before and after its listing. A user who may not describe that topic gets the brokers' plain listings.
 func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func(n Node, found map[string]V) error) ([]V, error) {
 	var mu sync.Mutex
 	all := map[string]V{}
@@ -62,7 +62,7 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		return err
 	}
 	name := [...]string{Groups: "__consumer_offsets", Transactions: "__transaction_state"}[kind]
-	topic, err := a.DescribeTopics(ctx, []string{name}).Get(name)
+	topic, err := a.describeIfVisible(ctx, name)
 	switch {
 	case err == nil:
 		err = a.listByPartition(ctx, kind, topic, collect)
@@ -70,6 +70,9 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		err = a.listByBroker(ctx, collect)
 	default:
 		return nil, err
+	}
+	if refusal, ok := errors.AsType[Error](err); ok && refusal.Code == kerr.UnsupportedVersion.Code && len(all) == 0 {
+		return nil, refusal
 	}
 	var sorted []V
 	for _, id := range slices.Sorted(maps.Keys(all)) {
@@ -79,6 +82,29 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
 	}
 	return sorted, err
+}
+
+// hasBrokerRights reports whether the user has ClusterAction, and so is very likely allowed to describe anything.
+// A request that names a forbidden topic or group would be a denial in the audit log, and health would report it.
+func (a *Client) hasBrokerRights() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.actsAsBroker
+}
+
+// describeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
+func (a *Client) describeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
+	if _, err := a.Connect(ctx); err != nil {
+		return none, err
+	}
+	if a.hasBrokerRights() && a.settings.Is("security.protocol", "PLAINTEXT") { // so there is hardly an authorizer
+		return a.DescribeTopics(ctx, []string{name}).Get(name)
+	}
+	topics, err := a.Topics(ctx)
+	if i := slices.IndexFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == name }); i >= 0 {
+		return topics[i], AnswerError(topics[i].ErrorCode, nil)
+	}
+	return none, cmp.Or(err, AnswerError(kerr.UnknownTopicOrPartition.Code, nil))
 }
 
 // ErrIncomplete marks the error of a listing that has reached the cluster.
@@ -97,25 +123,27 @@ func (a *Client) listByBroker(ctx context.Context, collect func(Node) error) err
 	}
 }
 
+// listByPartition probes a leader with invented ids, which shows that it has also become the coordinator. For a user
+// who might be denied those ids, it uses ListOffsets, which shows only that the broker leads the partitions.
 func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topic kmsg.MetadataResponseTopic, collect func(Node) error) error {
 	probes := probeIDs(len(topic.Partitions))
 	route := a.Leaders()
-	route.moved = coordinatorMoved
+	route.moved = slices.Concat(route.moved, coordinatorMoved)
 	results := Each(ctx, route, PartitionsOf(topic), func(n Node, partitions []storage.TopicPartition, out Results[storage.TopicPartition, Done]) error {
-		var ids []string
-		for _, tp := range partitions {
-			ids = append(ids, probes[tp.Partition])
+		probe := func(found Offsets) error { return OffsetsAt(ctx, n, -1, partitions, OffsetTimes["earliest"], found) }
+		if a.hasBrokerRights() {
+			probe = func(found Offsets) error { return probeCoordinator(ctx, n, kind, partitions, probes, found) }
 		}
-		absent := map[string]error{}
-		if err := probeCoordinator(ctx, n, kind, ids, absent); err != nil {
+		before, after := Offsets{}, Offsets{}
+		if err := probe(before); err != nil {
 			return err
 		}
 		if err := collect(n); err != nil {
 			return err
 		}
-		err := probeCoordinator(ctx, n, kind, ids, absent)
-		for i, tp := range partitions {
-			out.Set(tp, Done{}, cmp.Or(err, absent[ids[i]]))
+		err := probe(after)
+		for _, tp := range partitions {
+			out.Set(tp, Done{}, cmp.Or(err, before[tp].Err, after[tp].Err))
 		}
 		a.acceptOtherMapping(ctx, n, kind, probes, out)
 		return nil
@@ -130,8 +158,9 @@ func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topi
 	return err
 }
 
-// acceptOtherMapping drops the refusal of a probe that the cluster maps to another partition, as a Kafka does
-// whose topic has grown since its start. Another broker then coordinates the id, although this one still leads.
+// acceptOtherMapping forgives a NOT_COORDINATOR that comes from a wrong guess of probeIDs. A Kafka broker hashes ids
+// with the number of partitions that the topic had when the broker started. If the topic has grown since, another
+// broker coordinates the probe's id, although this broker still leads the partition that the probe was meant for.
 func (a *Client) acceptOtherMapping(ctx context.Context, n Node, kind CoordinatorType, probes map[int32]string, out Results[storage.TopicPartition, Done]) {
 	refused := slices.DeleteFunc(SortedPartitions(out), func(tp storage.TopicPartition) bool { return !errors.Is(out[tp].Err, kerr.NotCoordinator) })
 	var ids []string
@@ -163,11 +192,16 @@ func probeIDs(partitions int) map[int32]string {
 	return ids
 }
 
-// probeCoordinator describes ids, and adds to absent those that a broker does not coordinate now.
-func probeCoordinator(ctx context.Context, n Node, kind CoordinatorType, ids []string, absent map[string]error) error {
+// probeCoordinator describes one invented id of each partition, and stores an error for each partition that the broker
+// does not coordinate now.
+func probeCoordinator(ctx context.Context, n Node, kind CoordinatorType, partitions []storage.TopicPartition, probes map[int32]string, found Offsets) error {
+	var ids []string
+	for _, tp := range partitions {
+		ids = append(ids, probes[tp.Partition])
+	}
 	note := func(id string, code int16) {
-		if slices.Contains(coordinatorMoved, kerr.ErrorForCode(code)) {
-			absent[id] = AnswerError(code, nil)
+		if i := slices.Index(ids, id); i >= 0 && slices.Contains(coordinatorMoved, kerr.ErrorForCode(code)) {
+			found.Set(partitions[i], 0, AnswerError(code, nil))
 		}
 	}
 	var req kmsg.Request = &kmsg.DescribeGroupsRequest{Groups: ids}

@@ -23,7 +23,7 @@ type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 type dialKey struct{}
 
-// WithDialer returns a context whose requests connect through dial unless they use TLS, as in a test in virtual time.
+// WithDialer returns a context whose requests open their sockets through dial, as a test in virtual time needs.
 func WithDialer(ctx context.Context, dial dialFunc) context.Context {
 	return context.WithValue(ctx, dialKey{}, dial)
 }
@@ -32,17 +32,11 @@ func WithDialer(ctx context.Context, dial dialFunc) context.Context {
 func loginOptions(props map[string]string, dialTimeout time.Duration) (dial dialFunc, opts []kgo.Opt, err error) {
 	v := config.ClientView(props)
 	protocol := strings.ToUpper(v.String("security.protocol"))
-	dialer := &net.Dialer{Timeout: dialTimeout}
 	switch protocol {
 	case "", config.Plaintext, config.SASLPlaintext:
-		dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if other, ok := ctx.Value(dialKey{}).(dialFunc); ok {
-				return other(ctx, network, addr)
-			}
-			return dialer.DialContext(ctx, network, addr)
-		}
+		dial = socketDial(dialTimeout)
 	case config.SSL, config.SASLSSL:
-		dial, err = tlsDial(v, dialer)
+		dial, err = tlsDial(v, dialTimeout)
 	default:
 		err = errors.New("security.protocol is invalid; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 	}
@@ -56,17 +50,45 @@ func loginOptions(props map[string]string, dialTimeout time.Duration) (dial dial
 	return dial, []kgo.Opt{opt}, err
 }
 
-func tlsDial(v config.View, dialer *net.Dialer) (dialFunc, error) {
+// socketDial returns the dialer of plain sockets.
+func socketDial(timeout time.Duration) dialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dial, isReplaced := ctx.Value(dialKey{}).(dialFunc)
+		if !isReplaced {
+			dial = (&net.Dialer{Timeout: timeout}).DialContext
+		}
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return watchConn(ctx, conn), nil
+	}
+}
+
+// tlsDial returns a dialer whose timeout covers the TLS handshake too.
+func tlsDial(v config.View, timeout time.Duration) (dialFunc, error) {
+	handshake := func(ctx context.Context, network, addr string, settings *tls.Config) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, maxTimeout))
+		defer cancel()
+		socket, err := socketDial(timeout)(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		conn := tls.Client(socket, settings)
+		if err := conn.HandshakeContext(ctx); err != nil {
+			_ = socket.Close()
+			return nil, err
+		}
+		return conn, nil
+	}
 	store, err := certs.Open(v, slog.Default())
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		d := tls.Dialer{NetDialer: dialer, Config: store.Client(hostOf(addr))}
-		conn, err := d.DialContext(ctx, network, addr)
+		conn, err := handshake(ctx, network, addr, store.Client(hostOf(addr)))
 		first, ok := errors.AsType[*certs.SuiteError](err)
 		if !ok || first.Fallback() == nil {
 			return conn, err
 		}
-		d.Config = first.Fallback()
-		if conn, err = d.DialContext(ctx, network, addr); err != nil {
+		if conn, err = handshake(ctx, network, addr, first.Fallback()); err != nil {
 			return nil, fmt.Errorf("%w (second attempt: %w)", first, err)
 		}
 		return conn, nil

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -18,9 +19,9 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// Tools that ask a certain node, or controllers through their own listener.
+// This file finds the nodes of a cluster, and connects to controllers through their own listener.
 
-// endpoints of DescribeCluster, by the kind of node.
+// The values of EndpointType in DescribeCluster.
 const (
 	brokerEndpoints     int8 = 1
 	controllerEndpoints int8 = 2
@@ -36,25 +37,24 @@ func Dial(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Client,
 	return DialWith(ctx, s, cmd, command.Text(cmd, "command-config"))
 }
 
-// DialWith is dial with the client's properties in another file, or in none.
+// DialWith is Dial with the client's properties in the given file. An empty name means no properties.
 func DialWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, file string) (*Client, error) {
 	servers, _ := Bootstrap(s, cmd)
-	props, err := ReadClientFile(s.Err, file, cmp.Or(command.Text(cmd, "bootstrap-controller"), servers))
+	controllers := command.Text(cmd, "bootstrap-controller")
+	props, err := ReadClientFile(s.Err, file, cmp.Or(controllers, servers))
 	if err != nil {
 		return nil, err
 	}
-	if controllers := command.Text(cmd, "bootstrap-controller"); controllers != "" {
-		return DialController(ctx, s, controllers, props)
+	a, err := New(s, cmp.Or(controllers, servers), props)
+	if err != nil || controllers == "" {
+		return a, err
 	}
-	return New(s, servers, props)
+	return a.ToActiveController(ctx)
 }
 
-// DialController makes a client that asks the active controller, which one of those in the list names.
-func DialController(ctx context.Context, s *command.Streams, list string, props map[string]string) (*Client, error) {
-	a, err := New(s, list, props)
-	if err != nil {
-		return nil, err
-	}
+// ToActiveController takes a new client's seeds for controllers, asks them which one is active, and makes that the
+// home. It returns the client, or closes it and returns an error.
+func (a *Client) ToActiveController(ctx context.Context) (*Client, error) {
 	a.Controllers = true
 	// A frozen controller is named as the active one until the others have elected its successor.
 	for began := time.Now(); ; Pause(ctx, 3) {
@@ -67,7 +67,7 @@ func DialController(ctx context.Context, s *command.Streams, list string, props 
 		if address == "" {
 			return a, nil
 		}
-		if !mayRetry(a.Probe(ctx, address)) || time.Since(began) >= a.failoverWait() {
+		if !mayRetry(a.Probe(ctx, address)) || time.Since(began) >= a.FailoverWait() {
 			a.setHome(address)
 			return a, nil
 		}
@@ -85,54 +85,105 @@ func joinAddress(host string, port int32) string {
 func (a *Client) clusterRequest(fenced bool) *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = brokerEndpoints, fenced
+	req.IncludeClusterAuthorizedOperations = true
 	if a.Controllers {
 		req.EndpointType = controllerEndpoints
 	}
 	return req
 }
 
-// DescribeCluster asks for the brokers, or for the controllers where they are asked; by id.
-func (a *Client) DescribeCluster(ctx context.Context, fenced bool) (*kmsg.DescribeClusterResponse, error) {
-	answer, err := a.Ask(ctx, "listNodes", a.clusterRequest(fenced))
+// Fenced says whether DescribeCluster lists the fenced brokers too. Kafka can do that since 4.0.
+type Fenced int
+
+// The choices of Fenced.
+const (
+	WithoutFenced Fenced = iota
+	WithFenced           // an older cluster fails with UNSUPPORTED_VERSION
+	FencedIfKnown        // an older cluster lists the others
+)
+
+// DescribeCluster returns the brokers, sorted by id, or the controllers if the seeds are controllers.
+func (a *Client) DescribeCluster(ctx context.Context, fenced Fenced) (*kmsg.DescribeClusterResponse, error) {
+	return a.DescribeClusterAt(ctx, named{a, "listNodes"}, fenced)
+}
+
+// named is Ask as a requestor, with the name that errors give the call.
+type named struct {
+	client *Client
+	call   string
+}
+
+func (n named) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return n.client.Ask(ctx, n.call, req)
+}
+
+// DescribeClusterAt is DescribeCluster at a chosen node. It asks a broker that lacks this API for Metadata instead.
+func (a *Client) DescribeClusterAt(ctx context.Context, node kmsg.Requestor, fenced Fenced) (*kmsg.DescribeClusterResponse, error) {
+	cluster, err := a.clusterRequest(fenced != WithoutFenced).RequestWith(ctx, node)
+	switch isUnsupported := errors.Is(err, errUnsupported); {
+	case isUnsupported && fenced == FencedIfKnown:
+		return a.DescribeClusterAt(ctx, node, WithoutFenced)
+	case isUnsupported && fenced == WithoutFenced && !a.Controllers:
+		cluster, err = clusterFromMetadata(ctx, node)
+	}
 	if err != nil {
 		return nil, err
 	}
-	cluster := answer.(*kmsg.DescribeClusterResponse)
 	slices.SortFunc(cluster.Brokers, func(x, y kmsg.DescribeClusterResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })
-	a.learnCluster(cluster)
 	return cluster, AnswerError(cluster.ErrorCode, cluster.ErrorMessage)
 }
 
-// learnCluster takes only controllers' addresses. Those of brokers come from Metadata, as for any client:
-// a proxy may rewrite no other response.
-func (a *Client) learnCluster(cluster *kmsg.DescribeClusterResponse) {
-	if !a.Controllers {
-		return
+func clusterFromMetadata(ctx context.Context, node kmsg.Requestor) (*kmsg.DescribeClusterResponse, error) {
+	resp, err := noTopics().RequestWith(ctx, node)
+	if err != nil {
+		return nil, err
 	}
-	addresses := map[int32]string{}
-	for _, n := range cluster.Brokers {
-		addresses[n.NodeID] = AddressOf(n)
+	cluster := kmsg.NewPtrDescribeClusterResponse()
+	cluster.ControllerID = resp.ControllerID
+	if resp.ClusterID != nil {
+		cluster.ClusterID = *resp.ClusterID
 	}
-	a.learn(addresses)
+	for _, b := range resp.Brokers {
+		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
+	}
+	return cluster, nil
 }
 
-func (a *Client) learn(addresses map[int32]string) {
+// learnAddresses stores the nodes' addresses from a response that lists them. Brokers' addresses come only from
+// Metadata, as for any client, because a proxy may rewrite no other response.
+func (a *Client) learnAddresses(resp kmsg.Response) {
+	addresses := map[int32]string{}
+	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
+		for _, b := range metadata.Brokers {
+			addresses[b.NodeID] = joinAddress(b.Host, b.Port)
+		}
+		if ListsFencedBrokers(metadata) {
+			clear(addresses)
+		}
+	} else if cluster, ok := resp.(*kmsg.DescribeClusterResponse); ok && a.Controllers {
+		for _, n := range cluster.Brokers {
+			addresses[n.NodeID] = AddressOf(n)
+		}
+	} else {
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.addresses = addresses
 }
 
-// node has no address if the cluster has not listed it.
+// node returns the node with an id. Its address is empty if the cluster has not listed it.
 func (a *Client) node(id int32) Node {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return Node{id, a.addresses[id], a}
 }
 
-// listNodes asks brokers by Metadata, because those before Kafka 2.8 lack DescribeCluster.
+// listNodes returns the sorted ids of the nodes, and that of the controller. It asks brokers for Metadata, because
+// those before Kafka 2.8 lack DescribeCluster.
 func (a *Client) listNodes(ctx context.Context) (ids []int32, controller int32, _ error) {
 	if a.Controllers {
-		cluster, err := a.DescribeCluster(ctx, false)
+		cluster, err := a.DescribeCluster(ctx, WithoutFenced)
 		if err != nil {
 			return nil, -1, err
 		}
@@ -164,8 +215,8 @@ func (a *Client) AskNode(ctx context.Context, id int32, call string, req kmsg.Re
 	return resp, nil
 }
 
-// Exception is the name of the class that Kafka's clients throw for an error of the protocol: some tools print it
-// where scripts can read it.
+// Exception returns the name of the class that Kafka's Java clients throw for an error code. Some tools print that
+// name, because scripts look for it.
 func Exception(code int16) string {
 	name := exceptions[code]
 	if name == "" {

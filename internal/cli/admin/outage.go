@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Outage tells once when a client that waits without end has been without any broker for a while. It is a hook of the
-// client's connections; any goroutine.
+// Outage is a hook for a producer or a consumer, which retries for ever. It prints one line when all attempts to
+// connect have failed for a second. Any goroutine may call it.
 type Outage struct {
 	w   io.Writer
 	now func() time.Time
@@ -22,12 +22,12 @@ type Outage struct {
 	told  bool
 }
 
-// NewOutage makes one that writes to w.
+// NewOutage returns an Outage that prints to w.
 func NewOutage(w io.Writer) *Outage { return &Outage{w: w, now: time.Now} }
 
 var _ kgo.HookBrokerConnect = (*Outage)(nil)
 
-// OnBrokerConnect is told of each attempt to connect.
+// OnBrokerConnect implements kgo.HookBrokerConnect.
 func (o *Outage) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

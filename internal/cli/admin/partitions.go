@@ -32,11 +32,6 @@ func (a *Client) metadata(ctx context.Context, call string, names []string) (*km
 	if ListsFencedBrokers(resp) {
 		resp.Brokers = nil
 	}
-	addresses := map[int32]string{}
-	for _, b := range resp.Brokers {
-		addresses[b.NodeID] = joinAddress(b.Host, b.Port)
-	}
-	a.learn(addresses)
 	return resp, nil
 }
 
@@ -49,7 +44,7 @@ func ListsFencedBrokers(resp *kmsg.MetadataResponse) bool {
 	return resp.Version > 0 && resp.ControllerID < 0 && !slices.ContainsFunc(resp.Topics, hasLeader)
 }
 
-// DescribeTopics is what the cluster says about some topics.
+// DescribeTopics returns the metadata of the named topics, or an error for each that is missing or forbidden.
 func (a *Client) DescribeTopics(ctx context.Context, names []string) Results[string, kmsg.MetadataResponseTopic] {
 	return Each(ctx, ToAny[string](a, PartitionsPerRequest), names, func(_ Node, names []string, out Results[string, kmsg.MetadataResponseTopic]) error {
 		resp, err := a.metadata(ctx, "describeTopics", names)
@@ -72,7 +67,7 @@ func PartitionsOf(topic kmsg.MetadataResponseTopic) []storage.TopicPartition {
 	return partitions
 }
 
-// ByTopic returns the numbers of partitions by their topic, as requests have them.
+// ByTopic groups the numbers of partitions by their topic, which is the form that requests need.
 func ByTopic(partitions []storage.TopicPartition) map[string][]int32 {
 	numbers := map[string][]int32{}
 	for _, tp := range partitions {
@@ -94,7 +89,7 @@ func (a *Client) CheckVisible(ctx context.Context, pattern string) error {
 
 var plainName = regexp.MustCompile(`^[\w.-]{1,249}$`)
 
-// OffsetTimes are the names of special times, as the protocol has them.
+// OffsetTimes maps the names of special times, such as "latest", to their timestamps in ListOffsets.
 var OffsetTimes = map[string]int64{
 	"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5, "earliest-pending-upload": -6,
 }
@@ -102,17 +97,27 @@ var OffsetTimes = map[string]int64{
 // Offsets has an offset or an error for each partition.
 type Offsets = Results[storage.TopicPartition, int64]
 
-// ListOffsets asks the leaders of partitions for the offsets at a time, in ms or one of OffsetTimes; -1 is none.
+// ListOffsets asks the leaders of partitions for their offsets at a time, which is in Unix milliseconds or one of
+// OffsetTimes. The offset is -1 if the partition has no record at or after that time.
 func (a *Client) ListOffsets(ctx context.Context, partitions []storage.TopicPartition, when int64) Offsets {
+	return a.ListIsolatedOffsets(ctx, partitions, when, 0)
+}
+
+// ListIsolatedOffsets is ListOffsets with an isolation level. At level 1, read_committed, the latest offset is the last stable one.
+func (a *Client) ListIsolatedOffsets(ctx context.Context, partitions []storage.TopicPartition, when int64, isolation int8) Offsets {
 	return Each(ctx, a.Leaders(), partitions, func(n Node, partitions []storage.TopicPartition, out Offsets) error {
-		return OffsetsAt(ctx, n, -1, partitions, when, out)
+		return offsetsAt(ctx, n, -1, isolation, partitions, when, out)
 	})
 }
 
-// OffsetsAt sends one ListOffsets, as the replica with an id.
+// OffsetsAt sends one ListOffsets to one broker, and stores the results in out. A consumer's replicaID is -1.
 func OffsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, partitions []storage.TopicPartition, when int64, out Offsets) error {
+	return offsetsAt(ctx, to, replicaID, 0, partitions, when, out)
+}
+
+func offsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, isolation int8, partitions []storage.TopicPartition, when int64, out Offsets) error {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = replicaID
+	req.ReplicaID, req.IsolationLevel = replicaID, isolation
 	for topic, numbers := range ByTopic(partitions) {
 		rt := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, p := range numbers {
@@ -166,7 +171,7 @@ func SortedPartitions[V any](m map[storage.TopicPartition]V) []storage.TopicPart
 	return slices.SortedFunc(maps.Keys(m), storage.TopicPartition.Compare)
 }
 
-// Topics is what the cluster says about all topics.
+// Topics returns the metadata of all topics that the user may describe.
 func (a *Client) Topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
 	resp, err := a.metadata(ctx, "listTopics", nil)
 	if err != nil {
@@ -175,15 +180,26 @@ func (a *Client) Topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, erro
 	return resp.Topics, nil
 }
 
-// TopicPattern reads --topic as Kafka does: a comma means or, blanks and quotes do not count, the whole name
-// must match.
+// TopicPattern compiles the value of --topic as Kafka does. A comma separates alternatives, blanks and quotes are
+// ignored, and the pattern must match a topic's whole name.
 func TopicPattern(raw string) (*regexp.Regexp, error) {
 	expr := strings.NewReplacer(",", "|", " ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw))
 	re, err := regexp.Compile(`\A(?:` + expr + `)\z`)
 	if err != nil {
-		return nil, fmt.Errorf("topic pattern %s is malformed; use a regular expression", expr)
+		return nil, fmt.Errorf("topic pattern %s is malformed; %s", expr, patternAdvice(expr))
 	}
 	return re, nil
+}
+
+// javaOnlySyntax matches lookaround, atomic groups, backreferences and possessive quantifiers.
+var javaOnlySyntax = regexp.MustCompile(`\(\?(<?[=!]|>)|\\[1-9k]|[*+?}]\+`)
+
+func patternAdvice(expr string) string {
+	if javaOnlySyntax.MatchString(expr) {
+		return "Ottla's regular expressions (RE2) have no lookahead, lookbehind, backreferences or possessive quantifiers, unlike Java's; " +
+			"for example, write [^_].* instead of ^(?!_).*"
+	}
+	return "use a regular expression"
 }
 
 // DeleteTopics deletes topics by name.
@@ -230,4 +246,42 @@ func CommitOffsets(
 		}
 	}
 	return nil
+}
+
+// Commits are the committed offsets of one group.
+type Commits map[storage.TopicPartition]kmsg.OffsetFetchResponseGroupTopicPartition
+
+// FetchCommits asks a coordinator for all committed offsets of some groups, and stores them in out.
+func FetchCommits(ctx context.Context, n Node, ids []string, out Results[string, Commits]) error {
+	req := &kmsg.OffsetFetchRequest{Group: ids[0]}
+	for _, id := range ids {
+		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1})
+	}
+	resp, err := req.RequestWith(ctx, n)
+	if err != nil {
+		return err
+	}
+	for _, g := range resp.Groups {
+		commits := Commits{}
+		for _, topic := range g.Topics {
+			for _, p := range topic.Partitions {
+				commits[storage.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = p
+			}
+		}
+		out.Set(g.Group, commits, AnswerError(g.ErrorCode, nil))
+	}
+	if resp.Version >= 8 {
+		return nil
+	}
+	commits := Commits{} // before Kafka 3.0, a request has one group
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			commits[storage.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = kmsg.OffsetFetchResponseGroupTopicPartition(p)
+		}
+	}
+	out.Set(ids[0], commits, AnswerError(resp.ErrorCode, nil))
+	if len(ids) == 1 {
+		return nil
+	}
+	return FetchCommits(ctx, n, ids[1:], out)
 }

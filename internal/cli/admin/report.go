@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
-// silence is how long a tool waits before it says for what.
+// silence is how long a tool waits before it prints what it is waiting for.
 const silence = 3 * time.Second
 
 // tell prints a line to standard error, unless the client has printed it before.
@@ -32,7 +32,7 @@ func (a *Client) tellAfter(waitingSince time.Time, line string) {
 	}
 }
 
-// Warn says what a command goes on without, and why. It does nothing without an error.
+// Warn prints a warning that a command goes on without some part, with err as the reason. It does nothing if err is nil.
 func (a *Client) Warn(what string, err error) {
 	if err != nil {
 		a.tell(fmt.Sprintf("Warning: %s: %v", what, err))
@@ -96,10 +96,11 @@ func Classed(err error) error {
 	return err
 }
 
-// WithClass is the text of Classed.
+// WithClass returns an error's text, with the name of Kafka's exception in front.
 func WithClass(err error) string { return Classed(err).Error() }
 
-// Fail ends a tool that prints its errors to standard output, after a prefix. Standard error gets the class.
+// Fail prints an error to standard output after a prefix, as some of Kafka's tools do, and returns exit code 1.
+// Standard error gets the error with the name of Kafka's exception.
 func Fail(s *command.Streams, prefix string, err error) error {
 	if s.JSON != nil {
 		return err
@@ -111,7 +112,7 @@ func Fail(s *command.Streams, prefix string, err error) error {
 	return command.Exit(1)
 }
 
-// FailWithClass is Fail for a tool whose counterpart has the class on standard output.
+// FailWithClass is Fail for a tool whose counterpart in Kafka prints the exception's name to standard output.
 func FailWithClass(s *command.Streams, prefix string, err error) error {
 	if s.JSON != nil {
 		return err
@@ -119,12 +120,13 @@ func FailWithClass(s *command.Streams, prefix string, err error) error {
 	return Fail(s, prefix, errors.New(WithClass(err)))
 }
 
-// WaitFor says what a tool waits for outside this client, unless done is called soon.
+// WaitFor prints "Waiting for" and what after three seconds, unless the caller has called done by then.
 func (a *Client) WaitFor(what string) (done func()) {
 	return AfterSilence(func() { a.tell("Waiting for " + what + ".") })
 }
 
-// AfterSilence calls tell on another goroutine, unless done is called soon. done waits for that call.
+// AfterSilence calls tell on another goroutine after three seconds, unless the caller has called done by then. If
+// tell has begun, done waits until it returns.
 func AfterSilence(tell func()) (done func()) {
 	told := make(chan struct{})
 	timer := time.AfterFunc(silence, func() {

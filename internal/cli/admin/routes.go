@@ -14,7 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// The sizes of batches. A node with 64 MiB takes 16,384 array elements in a request, and describes twice as many settings.
+// The sizes of batches. They stay within the limits of a node with only 64 MiB of memory, which accepts 16,384 array
+// elements in a request, and describes twice as many settings in a response.
 const (
 	// PartitionsPerRequest is for partitions, and other items with a small response.
 	PartitionsPerRequest = 2000
@@ -25,11 +26,11 @@ const (
 // Route says which node serves an item.
 type Route[K comparable] struct {
 	client *Client
-	owner  string // as in "the leader of"
+	owner  string // for messages, such as "the leader of"
 	size   int
-	// locate has a result for each key. It may use what the client remembers unless it is a retry.
+	// locate finds the node of each key. It may use the client's cache, except for a retry.
 	locate func(ctx context.Context, keys []K, isRetry bool) Results[K, Node]
-	moved  []error // after which the item is located and sent again
+	moved  []error // the errors after which Each locates an item anew, and sends it again
 }
 
 // ToAny is the route of items that any node serves, or passes on to the controller.
@@ -47,7 +48,7 @@ func ToAny[K comparable](a *Client, size int) Route[K] {
 // ErrNodeDown is the error for a node that the cluster does not list.
 var ErrNodeDown = errors.New("it is down or does not exist")
 
-// ToNodes is the route of items that name their node.
+// ToNodes is the route of items for a particular node, whose id idOf returns.
 func ToNodes[K comparable](a *Client, idOf func(K) int32) Route[K] {
 	locate := func(ctx context.Context, keys []K, isRetry bool) Results[K, Node] {
 		_, err := a.Connect(ctx)

@@ -32,6 +32,8 @@ type Settings struct {
 	// Options sets these.
 	seeds      []string
 	connection []kgo.Opt // without those of the role
+
+	stepTime time.Duration // what FindSeed has measured; see Stretch
 }
 
 // NewSettings merges the settings of a file and of the command line, which win.
@@ -54,13 +56,14 @@ func (s *Settings) Has(key string) bool {
 	return ok
 }
 
-// Set applies a flag, which wins over the setting.
+// Set gives a setting the value of a flag, which replaces the value from the user's properties.
 func (s *Settings) Set(key, value string) { s.given[key] = value }
 
 // SetDefault replaces Java's default by that of the tool.
 func (s *Settings) SetDefault(key, value string) { s.defaults[key] = value }
 
-// Force sets a value that Kafka's tool takes from a flag even if the flag is absent.
+// Force sets a value that Kafka's tool always takes from a flag or from that flag's default. If the user's properties
+// have another value, Force prepares a warning that it is ignored.
 func (s *Settings) Force(key, value, flag string) {
 	if s.String(key) != value {
 		s.Ignore(key, "this tool takes it from --"+flag)
@@ -151,6 +154,10 @@ func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
 func (s *Settings) WarnIgnored(w io.Writer, seeds []string) {
 	if slices.Equal(seeds, []string{DefaultBootstrap}) && !strings.Contains(s.String("bootstrap.servers"), DefaultBootstrap) {
 		s.Ignore("bootstrap.servers", "this tool connects to --bootstrap-server, which is "+DefaultBootstrap)
+	}
+	isElsewhere := s.Has("bootstrap.servers") && !isSameCluster(s.String("bootstrap.servers"), strings.Join(seeds, ","))
+	if isElsewhere && s.Has("sasl.jaas.config") && seeds[0] != "" {
+		s.Ignore("bootstrap.servers", "the command names another address, so the login of these settings goes to "+command.Printable(strings.Join(seeds, ",")))
 	}
 	s.noteLimits()
 	for _, key := range slices.Sorted(maps.Keys(s.warnings)) {

@@ -25,7 +25,8 @@ func IsFromVariable(cmd *cobra.Command, flag string) bool {
 	return cmd.Flags().Lookup(flag).Annotations[fromVariableKey] != nil
 }
 
-// TakesVariable reports whether a command has one of the two flags with its usual meaning.
+// TakesVariable reports whether a variable may set a command's --bootstrap-server or --command-config. It may not
+// if the command lacks that flag, or gives it a special meaning.
 func TakesVariable(cmd *cobra.Command, flag string) bool {
 	switch path := cmd.CommandPath(); {
 	case cmd.Flag(flag) == nil, strings.HasPrefix(path, "ottla container"):
@@ -38,8 +39,9 @@ func TakesVariable(cmd *cobra.Command, flag string) bool {
 	return true
 }
 
-// ApplyVariables sets the connection flags that the command line lacks. The login of ConfigVariable never
-// goes to an address that replaces that of BootstrapVariable, nor another cluster's login to that address.
+// ApplyVariables sets the connection flags that the command line lacks. It keeps a login from going to another cluster
+// than its own, which is the one at the bootstrap.servers of the login's settings, or else at BootstrapVariable. Only
+// a command line that names both the address and the settings can send a login elsewhere, as with Kafka's tools.
 func ApplyVariables(s *command.Streams, cmd *cobra.Command) error {
 	address, file := os.Getenv(BootstrapVariable), os.Getenv(ConfigVariable)
 	if s.AsKafka || cmd.Flag("bootstrap-server") == nil || command.Given(cmd, "snapshot") {
@@ -51,24 +53,52 @@ func ApplyVariables(s *command.Streams, cmd *cobra.Command) error {
 	if clientFileFlag(cmd) != "" || !TakesVariable(cmd, "command-config") {
 		file = ""
 	}
-	if address != "" {
-		switch own, isGiven := ownAddress(cmd); {
-		case !isGiven:
-			if other, isSet := addressInSettings(cmd); isSet && !isAmong(other, address) && !isAmong(address, other) {
-				return fmt.Errorf("the client's settings are for %s, but %s is %s; choose the cluster with --bootstrap-server",
-					command.Printable(other), BootstrapVariable, command.Printable(address))
-			}
-			setFromVariable(cmd, "bootstrap-server", address)
-		case file != "" && !isAmong(own, address):
-			fmt.Fprintf(s.Err, "%s is not used, because the command names another address than %s; give --command-config if it needs a login.\n",
-				ConfigVariable, BootstrapVariable)
-			return nil
+	own, isGiven := ownAddress(cmd)
+	switch {
+	case address != "" && !isGiven:
+		if other, isSet := addressInSettings(cmd); isSet && !isSameCluster(other, address) {
+			return fmt.Errorf("the client's settings are for %s, but %s is %s; choose the cluster with --bootstrap-server",
+				command.Printable(other), BootstrapVariable, command.Printable(address))
 		}
+		setFromVariable(cmd, "bootstrap-server", address)
+		own = address
+	case address != "" && file != "" && !isAmong(own, address):
+		fmt.Fprintf(s.Err, "%s is not used, because the command names another address than %s; give --command-config if it needs a login.\n",
+			ConfigVariable, BootstrapVariable)
+		return nil
+	case own == "" && !isPerfTest(cmd): // which connects to the file's address
+		own = DefaultBootstrap
 	}
-	if file != "" {
-		setFromVariable(cmd, "command-config", file)
+	if file == "" {
+		return nil
 	}
+	props, _ := ReadProperties(file) // the tool reports the error
+	if home := props["bootstrap.servers"]; home != "" && own != "" && !isSameCluster(home, own) {
+		return fmt.Errorf("the client's settings in %s are for %s, but the command would connect to %s; choose the cluster with --bootstrap-server, "+
+			"and give --command-config if that is another one", ConfigVariable, command.Printable(home), command.Printable(own))
+	}
+	setFromVariable(cmd, "command-config", file)
 	return nil
+}
+
+// identityKeys make a client take the place of an application: it would move the offsets of its group, or fence one of
+// its members or its producer.
+var identityKeys = []string{"group.id", "group.instance.id", "transactional.id"}
+
+// ReadFlagFile reads the properties file that a flag names. If ConfigVariable has set the flag, it leaves out
+// identityKeys with a warning, because nothing on the command line shows them.
+func ReadFlagFile(cmd *cobra.Command, flag string) (map[string]string, error) {
+	props, err := ReadProperties(command.Text(cmd, flag))
+	if len(props) == 0 || !IsFromVariable(cmd, flag) {
+		return props, err
+	}
+	for _, key := range identityKeys {
+		if props[key] != "" && (key != "group.id" || props[key] != command.Text(cmd, "group")) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %s is ignored, because only %s names it; give that file with --command-config to use it.\n", key, ConfigVariable)
+		}
+		delete(props, key)
+	}
+	return props, nil
 }
 
 func setFromVariable(cmd *cobra.Command, flag, value string) {
@@ -82,6 +112,11 @@ func isAmong(list, other string) bool {
 	others, _ := ParseBootstrap(other)
 	return err == nil && !slices.ContainsFunc(addresses, func(address string) bool { return !slices.Contains(others, address) })
 }
+
+// isSameCluster reports whether one list of addresses contains the other.
+func isSameCluster(list, other string) bool { return isAmong(list, other) || isAmong(other, list) }
+
+func isPerfTest(cmd *cobra.Command) bool { return strings.HasSuffix(cmd.Name(), "-perf-test") }
 
 // clientFileFlag returns the given flag that names a file of client settings, under any of its names.
 func clientFileFlag(cmd *cobra.Command) string {
@@ -100,7 +135,7 @@ func ownAddress(cmd *cobra.Command) (address string, isGiven bool) {
 	if given := command.GivenOf(cmd, "bootstrap-controller", "bootstrap-server"); len(given) > 0 {
 		return command.Text(cmd, given[0]), true
 	}
-	if !strings.HasSuffix(cmd.Name(), "-perf-test") {
+	if !isPerfTest(cmd) {
 		return "", false
 	}
 	return addressInSettings(cmd)

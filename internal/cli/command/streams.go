@@ -26,6 +26,18 @@ type Streams struct {
 	HelpError error // about that subcommand
 }
 
+// AreJoined reports whether standard output and standard error go to the same terminal, pipe or file.
+func (s *Streams) AreJoined() bool {
+	out, isOutFile := s.Out.(*os.File)
+	errs, isErrFile := s.Err.(*os.File)
+	if !isOutFile || !isErrFile {
+		return false
+	}
+	a, _ := out.Stat()
+	b, _ := errs.Stat()
+	return os.SameFile(a, b) // false after a failure
+}
+
 // exitError ends a tool with a code after it has said what there was to say.
 type exitError struct{ code int }
 

@@ -312,7 +312,11 @@ func (t *configs) alterCredentials(ctx context.Context, added map[string]string,
 	if t.Controllers {
 		return errBrokersOnly
 	}
-	answer, err := t.Ask(ctx, "alterUserScramCredentials", req)
+	var change kmsg.Request = req
+	if len(deleted) == 0 { // a second deletion would fail
+		change = admin.SafeToRepeat(req)
+	}
+	answer, err := t.Ask(ctx, "alterUserScramCredentials", change)
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (j *consumeJob) consumeToEnds(ctx context.Context, s *command.Streams, opts
 	if j.ends, err = j.findEnds(ctx, client); err != nil {
 		return err
 	}
+	opts = append(opts, kgo.WithHooks(j.ends.watch))
 	if !j.inGroup() {
 		opts = append(opts, j.ends.assignment())
 	}
@@ -178,6 +179,9 @@ func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.C
 // checkErrors returns the first error that a retry cannot fix, and prints the others.
 func (j *consumeJob) checkErrors(s *command.Streams, fetches kgo.Fetches) error {
 	for _, fe := range fetches.Errors() {
+		if admin.IsTooOld(fe.Err) {
+			return errors.New("the cluster does not support this kind of consumer (UNSUPPORTED_VERSION); it needs a newer release")
+		}
 		if final(fe.Err) || errors.Is(fe.Err, admin.ErrNoOffset) {
 			return produceError(fe.Err)
 		}

@@ -44,7 +44,7 @@ func (s *sender) forgetRevived(topic string) {
 // outages describes the partitions that lack a leader or a replica. It returns none if no broker responds,
 // or if the topic has no other partition whose lines could go on.
 func (s *sender) outages(topic string) map[int32]string {
-	ctx, cancel := context.WithTimeout(context.Background(), noticeDelay)
+	ctx, cancel := context.WithTimeout(context.Background(), s.settings.Stretch(noticeDelay))
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}

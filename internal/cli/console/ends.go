@@ -36,6 +36,8 @@ type ends struct {
 	next   map[storage.TopicPartition]int64 // of the partitions that have not reached their limit
 	failed admin.Offsets
 	idle   time.Duration
+	watch  *fetchWatch
+	probed map[storage.TopicPartition]probe // the latest result for each partition
 	// stalled is how long the consumer has polled without progress in any partition.
 	stalled time.Duration
 	// unplaced has the partitions that start where auto.offset.reset says.
@@ -46,6 +48,7 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 	e := &ends{
 		client: client, decompressor: j.settings.Decompressor(), group: j.settings.String("group.id"), topicIDs: map[string][16]byte{}, idle: minIdle,
 		limits: map[storage.TopicPartition]int64{}, next: map[storage.TopicPartition]int64{}, failed: admin.Offsets{},
+		watch: newFetchWatch(), probed: map[storage.TopicPartition]probe{},
 	}
 	if j.settings.Is("isolation.level", "read_committed") {
 		e.isolation = 1
@@ -67,6 +70,7 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 	}
 	e.failPastEnd(ctx, stored)
 	for tp, target := range targets {
+		skipsRecords := target != earliest[tp] && earliest[tp] < e.limits[tp]
 		switch at, isStored := stored[tp]; {
 		case e.failed[tp].Err != nil:
 			continue
@@ -74,6 +78,9 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 			target = at
 		case (isStored || j.inGroup()) && j.settings.Is("auto.offset.reset", "none"):
 			return nil, cmp.Or(err, fmt.Errorf("partition %s has no valid offset to start at, and auto.offset.reset is none", tp))
+		case isStored && at >= 0 && skipsRecords && (j.hasOffset || !j.settings.Has("auto.offset.reset")):
+			return nil, cmp.Or(err, fmt.Errorf("partition %s starts at offset %d, so offset %d was deleted; to print what is left, "+
+				"use --offset earliest, or --from-beginning with a group", tp, earliest[tp], at))
 		default:
 			e.unplaced = append(e.unplaced, tp)
 		}
@@ -159,10 +166,7 @@ func (j *consumeJob) partitions(ctx context.Context, e *ends) (all []storage.Top
 // list leaves out the partitions that fail, and remembers them.
 func (e *ends) list(ctx context.Context, partitions []storage.TopicPartition, when int64) map[storage.TopicPartition]int64 {
 	offsets := map[storage.TopicPartition]int64{}
-	listed := admin.Each(ctx, e.client.Leaders(), partitions, func(n admin.Node, partitions []storage.TopicPartition, out admin.Offsets) error {
-		return admin.OffsetsAt(ctx, isolated{n, e.isolation}, -1, partitions, when, out)
-	})
-	for tp, r := range listed {
+	for tp, r := range e.client.ListIsolatedOffsets(ctx, partitions, when, e.isolation) {
 		if r.Err != nil {
 			e.failed[tp] = r
 			delete(e.next, tp)
@@ -173,44 +177,20 @@ func (e *ends) list(ctx context.Context, partitions []storage.TopicPartition, wh
 	return offsets
 }
 
-// isolated sends ListOffsets with an isolation level.
-type isolated struct {
-	leader admin.Node
-	level  int8
-}
-
-func (i isolated) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	req.(*kmsg.ListOffsetsRequest).IsolationLevel = i.level
-	return i.leader.Request(ctx, req)
-}
-
 // committed is empty without a group.
 func (e *ends) committed(ctx context.Context) (map[storage.TopicPartition]int64, error) {
 	offsets := map[storage.TopicPartition]int64{}
 	if e.group == "" {
 		return offsets, nil
 	}
-	_, err := admin.One(ctx, e.client.Coordinators(admin.Groups), e.group, func(n admin.Node) (admin.Done, error) {
-		req := &kmsg.OffsetFetchRequest{Group: e.group}
-		resp, err := n.Request(ctx, singleGroupFetch{req})
-		if err != nil {
-			return admin.Done{}, err
-		}
-		fetched := resp.(*kmsg.OffsetFetchResponse)
-		for _, t := range fetched.Topics {
-			for _, p := range t.Partitions {
-				offsets[storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
-			}
-		}
-		return admin.Done{}, admin.AnswerError(fetched.ErrorCode, nil)
-	})
+	commits, err := admin.Each(ctx, e.client.Coordinators(admin.Groups), []string{e.group}, func(n admin.Node, ids []string, out admin.Results[string, admin.Commits]) error {
+		return admin.FetchCommits(ctx, n, ids, out)
+	}).Get(e.group)
+	for tp, commit := range commits {
+		offsets[tp] = commit.Offset
+	}
 	return offsets, err
 }
-
-// singleGroupFetch keeps OffsetFetch to the form that every release serves.
-type singleGroupFetch struct{ *kmsg.OffsetFetchRequest }
-
-func (singleGroupFetch) MaxVersion() int16 { return 7 }
 
 func (e *ends) advance(tp storage.TopicPartition, offset int64) {
 	at, isOpen := e.next[tp]
@@ -286,35 +266,46 @@ func (e *ends) skipGaps(ctx context.Context) {
 	for tp, offset := range committed {
 		e.advance(tp, offset)
 	}
-	found := admin.Singly(ctx, e.client.Leaders(), admin.SortedPartitions(e.next), func(n admin.Node, tp storage.TopicPartition) (int64, error) {
+	isOverdue := e.stalled >= e.client.Stretch(e.client.ShortWait())
+	probes := admin.Singly(ctx, e.client.Leaders(), admin.SortedPartitions(e.next), func(n admin.Node, tp storage.TopicPartition) (probe, error) {
+		known := e.probed[tp].hasRecord && e.probed[tp].offset == e.next[tp]
+		if known || !e.watch.isDry(n.ID, isOverdue) { // a probe would download a batch that the consumer downloads too
+			return e.probed[tp], nil
+		}
 		return e.nextRecord(ctx, n, tp)
 	})
-	for tp, r := range found {
+	for tp, r := range probes {
 		if r.Err == nil {
-			e.advance(tp, r.Value)
+			e.probed[tp] = r.Value
+			e.advance(tp, r.Value.offset)
 		} else if ctx.Err() == nil {
-			e.failed[tp] = r
+			e.failed.Set(tp, 0, r.Err)
 			delete(e.next, tp)
 		}
 	}
 }
 
-// nextRecord returns an offset below which a partition has nothing more for this consumer. Only batches prove
-// a gap: a slow remote tier gives an empty response too.
-func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.TopicPartition) (int64, error) {
+// probe is an offset below which a partition has nothing more for this consumer.
+type probe struct {
+	offset    int64
+	hasRecord bool // at that offset
+}
+
+// nextRecord reads past a gap. Only batches prove a gap: a slow remote tier gives an empty response too.
+func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.TopicPartition) (probe, error) {
 	at, isolation := e.next[tp], e.isolation
 	for at < e.limits[tp] {
 		p, isThrottled, err := e.fetch(ctx, leader, tp, at, isolation)
 		switch {
 		case errors.Is(err, kerr.OffsetOutOfRange):
-			return at, fmt.Errorf("offset %d was deleted or truncated before it was read", at)
+			return probe{}, fmt.Errorf("offset %d was deleted or truncated before it was read", at)
 		case err != nil, p == nil:
-			return at, err
+			return probe{offset: at}, err
 		case len(p.RecordBatches) == 0 && isolation == 1: // the batch after the gap may be in an open transaction
 			isolation = 0
 			continue
 		case len(p.RecordBatches) == 0 && !isThrottled && e.stalled >= e.client.Timeout:
-			return at, fmt.Errorf("the leader has returned nothing at offset %d for %v, although the partition ended at %d; "+
+			return probe{}, fmt.Errorf("the leader has returned nothing at offset %d for %v, although the partition ended at %d; "+
 				"unless it was truncated, raise default.api.timeout.ms", at, e.client.Timeout, e.limits[tp])
 		}
 		options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: at}
@@ -323,14 +314,14 @@ func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.Top
 		}
 		read, after := kgo.ProcessFetchPartition(options, p, e.decompressor, nil)
 		if len(read.Records) > 0 {
-			return read.Records[0].Offset, nil
+			return probe{read.Records[0].Offset, true}, nil
 		}
 		if read.Err != nil || after <= at { // the consumer reports an unreadable batch
 			break
 		}
 		at = after
 	}
-	return at, nil
+	return probe{offset: at}, nil
 }
 
 // fetch returns nil if a quota has emptied the response.

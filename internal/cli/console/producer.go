@@ -98,7 +98,7 @@ type properties struct{ file, pairs map[string]string }
 func readProperties(cmd *cobra.Command, fileFlags, pairFlags []string) (properties, error) {
 	p := properties{map[string]string{}, map[string]string{}}
 	for _, name := range fileFlags {
-		more, err := admin.ReadProperties(command.Text(cmd, name))
+		more, err := admin.ReadFlagFile(cmd, name)
 		if err != nil {
 			return p, err
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -34,11 +33,8 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 // shown is how many members or partitions an explanation names.
 const shown = 5
 
-// explainPatience bounds the wait for a node, since its failure may be what the user asks about.
-const explainPatience = 10 * time.Second
-
 func (t *groupTool) explain(ctx context.Context, id string) error {
-	t.Timeout = min(t.Timeout, explainPatience)
+	t.Hurry = 2 * t.ShortWait() // the failure of a node may be what the user asks about
 	h, err := t.homeOf(ctx, id)
 	switch {
 	case admin.CauseOf(err) != 0:

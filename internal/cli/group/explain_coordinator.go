@@ -75,7 +75,7 @@ func (t *groupTool) pendingOffsets(ctx context.Context, v groupView) (pending ka
 		for topic, numbers := range admin.ByTopic(partitions) {
 			group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: numbers})
 		}
-		req := &kmsg.OffsetFetchRequest{Group: v.id, Groups: []kmsg.OffsetFetchRequestGroup{group}, RequireStable: true}
+		req := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{group}, RequireStable: true}
 		resp, err := req.RequestWith(ctx, v.coordinator)
 		if err != nil || len(resp.Groups) == 0 {
 			return nil, err

@@ -107,7 +107,9 @@ func consumerGroups(s *command.Streams, cmd *cobra.Command) error {
 		}
 		// Kafka's tool says so, and ends as if nothing had been.
 		groupError(s, "Executing consumer group command failed due to "+admin.WithClass(err))
-		fmt.Fprintln(s.Err, err)
+		if !s.AreJoined() { // whoever redirects standard output must still see it
+			fmt.Fprintln(s.Err, err)
+		}
 		return nil
 	})
 }

@@ -116,37 +116,16 @@ func healthyIDs(views []groupView) (ids []string) {
 }
 
 func fetchOffsets(ctx context.Context, n admin.Node, ids []string, out admin.Results[string, groupOffsets]) error {
-	req := &kmsg.OffsetFetchRequest{Group: ids[0]}
-	for _, id := range ids {
-		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1})
-	}
-	resp, err := req.RequestWith(ctx, n)
-	if err != nil {
-		return err
-	}
-	for _, g := range resp.Groups {
+	fetched := admin.Results[string, admin.Commits]{}
+	err := admin.FetchCommits(ctx, n, ids, fetched)
+	for id, commits := range fetched {
 		offsets := groupOffsets{}
-		for _, topic := range g.Topics {
-			for _, p := range topic.Partitions {
-				offsets.add(topic.Topic, p)
-			}
+		for tp, p := range commits.Value {
+			offsets.add(tp.Topic, p)
 		}
-		out.Set(g.Group, offsets, admin.AnswerError(g.ErrorCode, nil))
+		out.Set(id, offsets, commits.Err)
 	}
-	if resp.Version >= 8 {
-		return nil
-	}
-	offsets := groupOffsets{} // before Kafka 3.0, a request has one group
-	for _, topic := range resp.Topics {
-		for _, p := range topic.Partitions {
-			offsets.add(topic.Topic, kmsg.OffsetFetchResponseGroupTopicPartition(p))
-		}
-	}
-	out.Set(ids[0], offsets, admin.AnswerError(resp.ErrorCode, nil))
-	if len(ids) == 1 {
-		return nil
-	}
-	return fetchOffsets(ctx, n, ids[1:], out)
+	return err
 }
 
 func (o groupOffsets) add(topic string, p kmsg.OffsetFetchResponseGroupTopicPartition) {

@@ -38,7 +38,7 @@ A standby controller counts as down 2 s after its last fetch.`,
 	admin.ControllerFlag(cmd)
 	cmd.Flags().Bool("json", false, "print the result as JSON")
 	cmd.Flags().Duration("wait", 0, "check again until the cluster is healthy, for this `duration`, such as 2m")
-	cmd.Flags().Duration("timeout", DefaultTimeout, fmt.Sprintf("the `duration` that a node has for each response (default %v)", DefaultTimeout))
+	cmd.Flags().Duration("timeout", admin.ShortTime, fmt.Sprintf("the `duration` that a node has for each response (default %v)", admin.ShortTime))
 	return cmd
 }
 
@@ -78,10 +78,8 @@ func check(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Report
 			told = r.Findings[0].Title
 			printLine(s.Err, "Waiting: %s.", told)
 		}
-		select {
-		case <-ctx.Done():
+		if admin.Sleep(ctx, pauseBetweenSurveys) != nil {
 			return r, nil
-		case <-time.After(pauseBetweenSurveys):
 		}
 	}
 }
@@ -90,9 +88,11 @@ func targetOf(s *command.Streams, cmd *cobra.Command) (t Target, err error) {
 	if err := command.RefuseTogether(cmd, "bootstrap-server", "bootstrap-controller"); err != nil {
 		return t, err
 	}
-	t.Timeout, _ = cmd.Flags().GetDuration("timeout")
-	if t.Timeout <= 0 {
-		return t, command.Usage("--timeout must be above 0")
+	if command.Given(cmd, "timeout") {
+		t.Timeout, _ = cmd.Flags().GetDuration("timeout")
+		if t.Timeout <= 0 {
+			return t, command.Usage("--timeout must be above 0")
+		}
 	}
 	servers, _ := admin.Bootstrap(s, cmd)
 	t.Bootstrap = cmp.Or(command.Text(cmd, "bootstrap-controller"), servers)

@@ -32,13 +32,8 @@ type listing struct {
 	offline map[diagnosis.Partition]kmsg.DescribeTopicPartitionsResponseTopicPartition
 }
 
-func (s *Survey) readPartitions(ctx context.Context, source *visit, hasController bool) error {
-	client, err := admin.New(s.client.Streams, source.Address, s.client.Props)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	client.Timeout = s.client.Timeout
+func (s *Survey) readPartitions(ctx context.Context, source *visit, hasController bool) (err error) {
+	client := s.client.Via(source.Address)
 	var l listing
 	if l.MetadataResponse, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client); err != nil {
 		return err
@@ -72,8 +67,9 @@ func (l *listing) topicsWith(selected func(kmsg.MetadataResponseTopicPartition) 
 	return names
 }
 
-// addMoves tells the replicas that are being added from those that are behind. The controller lists the
-// reassignments, and the broker's metadata trails it, so a replica counts as behind only at a second look.
+// addMoves lists the reassignments, so that a replica that is being added is not reported as one that has fallen behind.
+// That list comes from the controller, and the broker's metadata may be older. So if a replica seems to be behind,
+// addMoves reads the metadata again a second later.
 func (l *listing) addMoves(ctx context.Context, client *admin.Client) (err error) {
 	if l.moves, err = client.Reassignments(ctx); err != nil {
 		return err
@@ -81,9 +77,8 @@ func (l *listing) addMoves(ctx context.Context, client *admin.Client) (err error
 	if len(l.behind()) == 0 {
 		return nil
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(secondLook):
+	if err := admin.Sleep(ctx, secondLook); err != nil {
+		return err
 	}
 	fresh, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
 	if err != nil {
@@ -149,7 +144,8 @@ func (l *listing) addELR(ctx context.Context, client *admin.Client) error {
 	return nil
 }
 
-// brokerRecords counts each broker as fenced that the metadata does not list. Before Kafka 4.0, only its replicas show such a broker.
+// brokerRecords returns a registration for each known broker, which is fenced if Metadata does not list the broker.
+// Before Kafka 4.0, a fenced broker appears only in the partitions' lists of replicas.
 func (l *listing) brokerRecords(registered []kmsg.DescribeClusterResponseBroker) (records []metadata.Record) {
 	isFenced := map[int32]bool{}
 	for _, b := range registered {
@@ -190,7 +186,8 @@ func (l *listing) partitionRecords() (records []metadata.Record) {
 	return records
 }
 
-// directories marks an offline replica of a broker that is not fenced as lost.
+// directories returns a directory id for each replica of a partition. It is DirLost if the replica is offline although
+// its broker is not fenced, which means that its disk has failed.
 func (l *listing) directories(p kmsg.MetadataResponseTopicPartition) []uuid.UUID {
 	all := make([]uuid.UUID, len(p.Replicas))
 	for i, id := range p.Replicas {

@@ -23,10 +23,11 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// silentAfter is the default of controller.quorum.fetch.timeout.ms. A voter fetches several times as often.
+// silentAfter is how long after its last fetch a voter counts as down. It is the default of
+// controller.quorum.fetch.timeout.ms, and a healthy voter fetches several times in that period.
 const silentAfter = 2 * time.Second
 
-// withExplainClientID makes a controller that does not lead list its voters too.
+// withExplainClientID returns the properties with the client id for which a standby controller also lists its voters.
 func withExplainClientID(props map[string]string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, props)
@@ -34,11 +35,12 @@ func withExplainClientID(props map[string]string) map[string]string {
 	return all
 }
 
-// describeQuorum returns the voters' addresses, which can come without a description.
+// describeQuorum sends DescribeQuorum, and stores the result in the visit. It returns the voters' addresses, which a
+// standby controller sends along with its refusal.
 func (s *Survey) describeQuorum(ctx context.Context, v *visit) map[int32]string {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raftlog.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	resp, err := req.RequestWith(ctx, at{s.client, v.Address})
+	resp, err := req.RequestWith(ctx, s.at(v.Address))
 	switch {
 	case err != nil:
 	case resp.ErrorCode != 0:
@@ -82,8 +84,8 @@ func isWithheld(err error) bool {
 	return errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.UnsupportedVersion)
 }
 
-// controllersToAsk returns all controllers only if something looks wrong. Their listener may take another
-// login, and would then log each attempt.
+// controllersToAsk returns the addresses of the controllers that the survey visits: all if the quorum looks wrong, and
+// otherwise only the active one. Their listener may need another login than the brokers', and would log each failed attempt.
 func (v *visit) controllersToAsk() []string {
 	self := v.Self()
 	if self != nil && (v.lacksController() || v.seesSilentVoter() || len(self.Voters) < len(self.Controllers)) {
@@ -108,7 +110,8 @@ func (v *visit) seesSilentVoter() bool {
 	return q.Responding() < len(q.Voters)
 }
 
-// askController learns a controller's view of the quorum. From one that the user has named, it goes on to the others.
+// askController learns a controller's view of the quorum. If the user has named that controller, the survey also visits
+// the other controllers that it knows.
 func (s *Survey) askController(ctx context.Context, v *visit) {
 	voters := s.describeQuorum(ctx, v)
 	v.view = v.Self()
@@ -127,13 +130,14 @@ func (s *Survey) askController(ctx context.Context, v *visit) {
 	}
 }
 
-// askEpoch asks a controller that sends no identity for its leader, with a Fetch that only a leader of epoch 0 could serve.
+// askEpoch learns the leader and the epoch from a controller that does not report them itself, such as Kafka's. It sends
+// a Fetch for epoch 0. The controller refuses that, and names the current leader in its response.
 func (s *Survey) askEpoch(ctx context.Context, address string, voters map[int32]string) (*condition.Identity, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = 0, 0
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: raftlog.Topic, TopicID: uuid.Metadata, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, at{s.client, address})
+	resp, err := req.RequestWith(ctx, s.at(address))
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +161,8 @@ func (s *Survey) voterAddresses() map[int32]string {
 	return nil
 }
 
-// judgeQuorum believes that a quorum has no leader only if controllers say so themselves.
+// judgeQuorum sets Quorum from the visits. It reports a quorum without a leader only if controllers have said so
+// themselves, since a broker may merely be cut off from them.
 func (s *Survey) judgeQuorum() {
 	var withView []*visit
 	var err error
@@ -187,7 +192,8 @@ func (s *Survey) judgeQuorum() {
 	}
 }
 
-// lacksLeader is also true for a controller that remembers a leader to which it cannot connect, and for one that has resigned.
+// lacksLeader reports whether a controller follows no working leader: it knows none, it has resigned, or it cannot
+// connect to the one that it remembers.
 func (v *visit) lacksLeader() bool {
 	isLeaders := func(s condition.Setback) bool { return s.Subject == v.view.Voters[v.view.Leader] }
 	return v.view.Leader == diagnosis.NoNode || v.view.Leader == v.view.NodeID || (v.Report != nil && slices.ContainsFunc(v.Report.Setbacks, isLeaders))
@@ -249,7 +255,7 @@ func (s *Survey) isSilent(address string) bool {
 	return s.visits[address] != nil && s.visits[address].asVoter().IsSilent
 }
 
-// asVoter counts a controller that rejects this tool as running.
+// asVoter describes a visited controller as a voter. One that rejects this tool's TLS or login counts as running.
 func (v *visit) asVoter() diagnosis.Voter {
 	voter := diagnosis.Voter{ID: v.ID}
 	switch {

@@ -67,7 +67,7 @@ type finding struct {
 	Next       *string         `json:"next"`
 }
 
-// Report judges the survey. The next commands get the connection flags of cmd.
+// Report turns the survey into findings and a verdict. The commands that it suggests get the connection flags of cmd.
 func (s *Survey) Report(cmd *cobra.Command) *Report {
 	r := &Report{Status: healthy, Findings: []finding{}, NotChecked: append([]string{}, s.NotChecked...)}
 	all := s.Findings()
@@ -170,7 +170,7 @@ func (s *Survey) PrintFindings(w io.Writer, cmd *cobra.Command, selected func(di
 	}
 }
 
-// Unseen is the error of an explanation whose subject the survey could not see.
+// Unseen returns the error for an explanation whose subject, such as the quorum, the survey could not see.
 func (s *Survey) Unseen(subject string) error {
 	text := "ottla explain: the state of " + subject + " is unknown"
 	for _, gap := range s.NotChecked {

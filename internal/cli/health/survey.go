@@ -20,20 +20,18 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 )
 
-// DefaultTimeout is the wait for one response. It is longer than an election takes.
-const DefaultTimeout = 5 * time.Second
-
-// Target says where a cluster is.
+// Target says which cluster to survey, with which settings, and how long to wait.
 type Target struct {
 	Bootstrap     string
 	IsControllers bool
 	Props         map[string]string
-	Timeout       time.Duration
-	// Grace, if set, is how long the others may stay silent once one node has responded.
-	Grace time.Duration
+	// Timeout is the user's limit for each response. With 0 the survey takes the client's short wait.
+	Timeout time.Duration
+	// IsBrief gives a node that has not sent a byte only a third of that wait, once another node has responded.
+	IsBrief bool
 }
 
-// Survey is one look at a cluster.
+// Survey holds what the nodes of a cluster have reported in one round of requests, and what could not be checked.
 type Survey struct {
 	diagnosis.Observation
 	ClusterID string
@@ -47,15 +45,15 @@ type Survey struct {
 	HasELR bool
 
 	client    *admin.Client
-	grace     time.Duration
 	contact   context.Context // ends when the first node has responded
+	grace     time.Duration   // how long after contact has ended a node may take for its first byte
 	onContact func()
 	running   sync.WaitGroup
 	mu        sync.Mutex
 	visits    map[string]*visit // by address
 }
 
-// visit is what one address has responded. It belongs to its goroutine until the round has ended.
+// visit holds the responses from one address. Only the goroutine that asks that address uses it until the round has ended.
 type visit struct {
 	diagnosis.Node
 	isDenied  bool
@@ -73,8 +71,12 @@ func Take(ctx context.Context, streams *command.Streams, t Target) (*Survey, err
 		return nil, err
 	}
 	defer client.Close()
-	client.Timeout = t.Timeout
-	s := &Survey{client: client, grace: cmp.Or(t.Grace, t.Timeout), visits: map[string]*visit{}}
+	client.Timeout = cmp.Or(t.Timeout, client.Timeout)
+	client.Hurry = cmp.Or(t.Timeout, client.ShortWait())
+	s := &Survey{client: client, grace: client.Hurry, visits: map[string]*visit{}}
+	if t.IsBrief {
+		s.grace /= 3
+	}
 	s.contact, s.onContact = context.WithCancel(ctx)
 	defer s.onContact()
 	for _, address := range client.Seeds {
@@ -119,12 +121,15 @@ func (s *Survey) start(ctx context.Context, address string, isController bool) {
 	})
 }
 
-// greet is describeCluster within the grace period.
+// greet calls describeCluster, and gives up a node that has not sent a byte by the end of the grace period.
 func (s *Survey) greet(ctx context.Context, v *visit) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	began, grace := time.Now(), s.grace
 	stop := context.AfterFunc(s.contact, func() {
-		time.AfterFunc(s.grace, func() { cancel(context.DeadlineExceeded) })
+		if admin.Sleep(ctx, s.client.FirstByteWait(grace)) == nil && !s.client.HasHeard(v.Address, began) {
+			cancel(context.DeadlineExceeded)
+		}
 	})
 	defer stop()
 	err := s.describeCluster(ctx, v)
@@ -134,24 +139,22 @@ func (s *Survey) greet(ctx context.Context, v *visit) error {
 	return err
 }
 
-// at makes single attempts at one address.
-type at struct {
-	client  *admin.Client
-	address string
-}
+// at returns a requestor that makes one attempt at one address, because a failure is what the survey looks for.
+func (s *Survey) at(address string) kmsg.Requestor { return s.client.At(address, s.client.Hurry) }
 
-func (a at) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return a.client.Send(ctx, a.address, req)
-}
-
-// describeCluster also finds out whether the address is a broker's or a controller's.
+// describeCluster asks an address for its cluster id, its brokers and its conditions. The response also shows whether
+// the address is a broker's or a controller's.
 func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	const controllerEndpoints = 2
-	node := at{s.client, v.Address}
+	node := s.at(v.Address)
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	req.UnknownTags.Set(condition.Tag, nil)
 	resp, err := req.RequestWith(ctx, node)
+	if errors.Is(err, kerr.UnsupportedVersion) { // Kafka lists fenced brokers since 4.0
+		req.IncludeFencedBrokers = false
+		resp, err = req.RequestWith(ctx, node)
+	}
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		return s.addAdvertised(ctx, v)
 	}
@@ -177,12 +180,13 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	return s.addAdvertised(ctx, v)
 }
 
-// addAdvertised takes the addresses that clients get. A proxy may rewrite only those, and an old Kafka has no others.
+// addAdvertised takes the brokers' addresses from Metadata, as clients do. A proxy may rewrite only that response, and
+// Kafka before 2.8 has no DescribeCluster.
 func (s *Survey) addAdvertised(ctx context.Context, v *visit) error {
 	if v.IsController {
 		return nil
 	}
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, at{s.client, v.Address})
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.at(v.Address))
 	if err != nil {
 		return err
 	}
@@ -217,7 +221,7 @@ func failureOf(err error) *diagnosis.Failure {
 	return &diagnosis.Failure{Step: cmp.Or(steps[e.Cause], diagnosis.Response), Detail: strings.TrimPrefix(e.Error(), e.Address+": ")}
 }
 
-// sortedVisits has the user's addresses first.
+// sortedVisits returns the visits of the bootstrap addresses first, and then the others by address.
 func (s *Survey) sortedVisits() (all []*visit) {
 	for _, address := range slices.Concat(s.client.Seeds, slices.Sorted(maps.Keys(s.visits))) {
 		if !slices.Contains(all, s.visits[address]) {
@@ -227,7 +231,8 @@ func (s *Survey) sortedVisits() (all []*visit) {
 	return all
 }
 
-// bestBroker prefers a broker that reaches the active controller, because the others' metadata may be stale.
+// bestBroker chooses the broker whose metadata the survey reads, or returns nil if none has responded. It prefers one that
+// reaches the active controller, because the others' metadata may be stale.
 func (s *Survey) bestBroker() *visit {
 	brokers := slices.DeleteFunc(s.sortedVisits(), func(v *visit) bool { return v.IsController || v.Failure != nil })
 	if len(brokers) == 0 {
@@ -248,14 +253,11 @@ func (s *Survey) secondRound(ctx context.Context, source *visit) {
 		}
 	}
 	// A firewall often hides the controllers from a tool, which must not slow down a healthy result.
-	patience := s.client.Timeout
 	if hasController {
-		patience /= 4
+		s.grace = s.client.Hurry / 4
 	}
-	controllersCtx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	for _, address := range controllers {
-		s.start(controllersCtx, address, true)
+		s.start(ctx, address, true)
 	}
 	if err := s.readPartitions(ctx, source, hasController); err != nil {
 		s.IsIncomplete = true
@@ -264,7 +266,7 @@ func (s *Survey) secondRound(ctx context.Context, source *visit) {
 	s.running.Wait()
 }
 
-// listNodes has one node for each advertised broker, and one for each other address that was visited.
+// listNodes fills Nodes with one node for each advertised broker, and one for each other address that was visited.
 func (s *Survey) listNodes(source *visit) {
 	listed := map[string]bool{}
 	if source != nil {
@@ -299,7 +301,7 @@ func (s *Survey) skip(format string, values ...any) {
 	s.NotChecked = append(s.NotChecked, fmt.Sprintf(format, values...))
 }
 
-// noteNewBrokers covers the brokers that have registered between the two rounds.
+// noteNewBrokers marks the survey as incomplete if a broker has registered between its two rounds, and so was not visited.
 func (s *Survey) noteNewBrokers() {
 	if s.Image == nil {
 		return

@@ -3,6 +3,7 @@ package metadatalog
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -77,6 +78,7 @@ broker or controller. With --snapshot it is read from the files of a running or 
 type source struct {
 	server, controller, files string
 	props                     map[string]string
+	hurry                     time.Duration // see admin.Client.Hurry
 }
 
 func sourceOf(cmd *cobra.Command) (source, error) {
@@ -111,12 +113,12 @@ func (from source) ledger(ctx context.Context, s *command.Streams, needsOlder fu
 		return ledgerOfFiles(from.files, history)
 	}
 	q := &quorum.View{}
-	if err := q.Load(ctx, &quorum.Address{Streams: s, Server: from.server, Controller: from.controller, Props: from.props}); err != nil {
+	if err := q.Load(ctx, &quorum.Address{Streams: s, Server: from.server, Controller: from.controller, Props: from.props, Hurry: from.hurry}); err != nil {
 		return nil, err
 	}
-	l, err := ledgerOfCluster(ctx, s, q, from.props, history)
+	l, err := ledgerOfCluster(ctx, s, q, from, history)
 	if err == nil && history && needsOlder(l) {
-		addCovered(ctx, s, q, from.props, l)
+		addCovered(ctx, s, q, from, l)
 	}
 	return l, err
 }

@@ -31,25 +31,24 @@ type evidence struct {
 	unread error
 }
 
-// patience is the wait for one response: short, unless the user has set it.
-func (from source) patience() time.Duration {
-	if from.props["default.api.timeout.ms"] != "" {
-		return admin.Patience(from.props)
+// ownTimeout returns default.api.timeout.ms if the user has set it, and 0 otherwise.
+func (from source) ownTimeout() time.Duration {
+	if from.props["default.api.timeout.ms"] == "" {
+		return 0
 	}
-	return health.DefaultTimeout
+	return admin.Patience(from.props)
 }
 
 func (from source) survey(ctx context.Context, s *command.Streams) (*health.Survey, error) {
 	return health.Take(ctx, s, health.Target{
-		Bootstrap: cmp.Or(from.controller, from.server), IsControllers: from.controller != "", Props: from.props, Timeout: from.patience(),
-		Grace: from.patience() / 3,
+		Bootstrap: cmp.Or(from.controller, from.server), IsControllers: from.controller != "", Props: from.props, Timeout: from.ownTimeout(),
+		IsBrief: true,
 	})
 }
 
 // history is ledger for a command that can do without it. The controllers are often out of a tool's reach.
 func (from source) history(ctx context.Context, s *command.Streams, needsOlder func(*explain.Ledger) bool) (*explain.Ledger, error) {
-	from.props = maps.Clone(from.props)
-	from.props["default.api.timeout.ms"] = fmt.Sprint(from.patience().Milliseconds())
+	from.hurry = cmp.Or(from.ownTimeout(), admin.ShortTime)
 	return from.ledger(ctx, s, needsOlder)
 }
 
@@ -152,7 +151,7 @@ func (e *evidence) explainRecords(ctx context.Context, s *command.Streams, tp st
 		return ""
 	}
 	defer client.Close()
-	client.Timeout = e.from.patience()
+	client.Hurry = cmp.Or(e.from.ownTimeout(), client.ShortWait())
 	if blocking := transaction.Blocking(ctx, client, tp); blocking != "" {
 		text = blocking + "\n"
 	}

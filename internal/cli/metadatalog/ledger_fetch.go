@@ -25,8 +25,8 @@ const ledgerFetchBytes = 8 << 20
 
 // ledgerOfCluster reads the metadata log from the controller that leads, as a new broker does: the newest snapshot, and the log behind it.
 // It is asked as somebody without an id, whom it does not count. What is not committed is left out.
-func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, props map[string]string, history bool) (*explain.Ledger, error) {
-	a, err := connectToLeader(s, q, props)
+func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, from source, history bool) (*explain.Ledger, error) {
+	a, err := connectToLeader(s, q, from)
 	if err != nil {
 		return nil, err
 	}
@@ -65,23 +65,27 @@ func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, pr
 	}
 }
 
-func connectToLeader(s *command.Streams, q *quorum.View, props map[string]string) (*admin.Client, error) {
+func connectToLeader(s *command.Streams, q *quorum.View, from source) (*admin.Client, error) {
 	addresses := q.Endpoints[q.Leader]
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("the cluster reports no endpoint for controller %d", q.Leader)
 	}
 	_, address, _ := strings.Cut(addresses[0], "://")
-	return admin.New(s, address, props)
+	a, err := admin.New(s, address, from.props)
+	if err == nil {
+		a.Hurry = from.hurry
+	}
+	return a, err
 }
 
 // addCovered adds the log that the active controller retains below the ledger's snapshot. An
 // explanation is useful without it, so a failure is only a warning.
-func addCovered(ctx context.Context, s *command.Streams, q *quorum.View, props map[string]string, l *explain.Ledger) {
+func addCovered(ctx context.Context, s *command.Streams, q *quorum.View, from source, l *explain.Ledger) {
 	last := l.Start.Provenance
 	if last.Offset <= 0 {
 		return
 	}
-	a, err := connectToLeader(s, q, props)
+	a, err := connectToLeader(s, q, from)
 	if err == nil {
 		defer a.Close()
 		f := &ledgerFetch{ask: a.Ask, epoch: q.Epoch}

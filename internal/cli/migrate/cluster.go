@@ -21,7 +21,7 @@ const maxVoterLagMillis = 10_000
 
 // checkCluster fails if the cluster cannot be reached. A part that cannot be read is a blocker.
 func (c *checker) checkCluster(ctx context.Context) error {
-	cluster, err := c.client.DescribeCluster(ctx, false)
+	cluster, err := c.client.DescribeCluster(ctx, admin.WithoutFenced)
 	if err != nil {
 		return err
 	}

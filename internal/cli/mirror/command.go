@@ -62,11 +62,12 @@ func newSubcommand(s *command.Streams, use, short string, fn func(context.Contex
 				return command.Usagef("--%s is missing", flag)
 			}
 		}
-		c, err := dial(s, cmd)
+		a, err := admin.Dial(cmd.Context(), s, cmd)
 		if err != nil {
 			return err
 		}
-		defer c.close()
+		defer a.Close()
+		c := &client{Client: a}
 		name, _ := cmd.Flags().GetString("mirror")
 		return fn(cmd.Context(), &run{c, cmd, name})
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
-	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
@@ -243,9 +242,7 @@ func TestOnlyBrokersMayUseTheInternalOperations(t *testing.T) {
 	a, err := admin.New(&command.Streams{Out: io.Discard, Err: io.Discard}, c.BootstrapServers(), properties)
 	must(t, err)
 	operator := &client{Client: a}
-	operator.security, err = security.OpenClient(properties, nil, slog.Default())
-	must(t, err)
-	defer operator.close()
+	defer operator.Close()
 	for _, op := range []protocol.MirrorOp{protocol.MirrorWrite, protocol.MirrorStatus, protocol.MirrorCopyGroups} {
 		if _, err := ask[mirrorapi.Empty](t.Context(), operator, op, mirrorapi.Query{}); err == nil || !strings.Contains(err.Error(), "lacks the permission ClusterAction") {
 			t.Errorf("operation %d got %v", op, err)

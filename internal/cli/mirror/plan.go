@@ -55,7 +55,7 @@ func (r *run) plan(ctx context.Context, force bool) (err error) {
 		fmt.Fprintf(r.Out, "Changed nothing. The source was not contacted, so it may have more. Warnings: %d.\n", len(comparison.Findings))
 	default:
 		if r.printFindings(comparison.Findings, "Blocks"); len(comparison.Findings) > 0 { // their default is localhost, which may be the source
-			fmt.Fprintf(r.Out, "Add --bootstrap-server %s to the commands above that are not for the source.\n", r.client.conn.Addr())
+			fmt.Fprintf(r.Out, "Add --bootstrap-server %s to the commands above that are not for the source.\n", r.broker)
 		}
 		fmt.Fprintf(r.Out, "Groups compared: %d. Findings that block a promotion: %d. Warnings: %d.\n",
 			len(comparison.Groups), blocking, len(comparison.Findings)-blocking)

@@ -173,7 +173,7 @@ func (r *run) warnOfEarlierRelease(ctx context.Context) error {
 	}
 	if refusal.Code == kerr.UnsupportedVersion.Code {
 		fmt.Fprintf(r.Err, "Warning: %s runs a release before 0.6.0, which does not compare the clusters, and applies the source's retention at once, "+
-			"also in a failover. That may delete records. To avoid both, name an upgraded broker in --bootstrap-server.\n", r.client.conn.Addr())
+			"also in a failover. That may delete records. To avoid both, name an upgraded broker in --bootstrap-server.\n", r.broker)
 	}
 	return nil
 }

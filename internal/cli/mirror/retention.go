@@ -79,16 +79,13 @@ func (r *run) delete(ctx context.Context) error {
 	return nil
 }
 
-// sourceWait bounds how long delete waits for a source, which is often shut down by then.
-const sourceWait = 5 * time.Second
-
 // lateWrites says which records the source has, or may have, beyond those of the promoted topics.
 func (r *run) lateWrites(ctx context.Context) (texts []string) {
-	bounded, cancel := context.WithTimeout(ctx, sourceWait)
+	bounded, cancel := r.Within(ctx, r.ShortWait()) // the source is often shut down by now
 	defer cancel()
 	comparison, err := ask[mirrorapi.Comparison](bounded, r.client, protocol.MirrorPlan, mirrorapi.Cutover{Mirror: r.mirror})
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no result within %v", sourceWait)
+		err = fmt.Errorf("no result within %v", r.Stretch(r.ShortWait()).Round(time.Second))
 	}
 	if err != nil {
 		last, _ := r.describe(ctx) // its problems include the late writes that the mirror saw last

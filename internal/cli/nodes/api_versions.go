@@ -2,12 +2,12 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,9 +34,6 @@ kafka-broker-api-versions.sh does.`,
 	return cmd
 }
 
-// versionsTimeout is how long this tool waits for an answer; others have more patience, default.api.timeout.ms.
-const versionsTimeout = 5 * time.Second
-
 func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	if err := admin.RequireBootstrap(s, cmd); err != nil {
 		return err
@@ -46,11 +43,11 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 		return err
 	}
 	defer a.Close()
-	a.Timeout = min(a.Timeout, versionsTimeout)
+	a.Hurry = a.ShortWait()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
 	answer, err := a.Ask(ctx, "metadata", req)
-	if admin.Rejected(err) || admin.CauseOf(err) == admin.NotServed {
+	if admin.Rejected(err) || admin.CauseOf(err) == admin.NotServed || errors.Is(err, admin.ErrTwoClusters) {
 		return err
 	} else if err != nil {
 		return fmt.Errorf("cannot fetch metadata from %s; check --bootstrap-server", strings.Join(a.Seeds, ", "))
@@ -87,13 +84,10 @@ func reportOn(ctx context.Context, seed *admin.Client, n kmsg.DescribeClusterRes
 }
 
 func apiVersionsOf(ctx context.Context, seed *admin.Client, address string) ([]kmsg.ApiVersionsResponseApiKey, error) {
-	ctx, cancel := context.WithTimeout(ctx, versionsTimeout)
-	defer cancel()
-	answer, err := seed.Send(ctx, address, admin.NewAPIVersionsRequest())
+	versions, err := admin.NewAPIVersionsRequest().RequestWith(ctx, seed.At(address, seed.ShortWait()))
 	if err != nil {
 		return nil, err
 	}
-	versions := answer.(*kmsg.ApiVersionsResponse)
 	return versions.ApiKeys, admin.AnswerError(versions.ErrorCode, nil)
 }
 

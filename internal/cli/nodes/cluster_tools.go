@@ -81,7 +81,7 @@ func checkClusterFlags(s *command.Streams, cmd *cobra.Command) error {
 }
 
 func showClusterID(ctx context.Context, c *clusterRun) error {
-	cluster, err := c.DescribeCluster(ctx, false)
+	cluster, err := c.DescribeCluster(ctx, admin.WithoutFenced)
 	if err != nil {
 		return err
 	}
@@ -135,8 +135,11 @@ func ForgetController(ctx context.Context, a *admin.Client, id int32) error {
 }
 
 func listEndpoints(ctx context.Context, c *clusterRun) error {
-	fenced := command.Given(c.cmd, "include-fenced-brokers")
-	if fenced && c.Controllers {
+	fenced := admin.WithoutFenced
+	if command.Given(c.cmd, "include-fenced-brokers") {
+		fenced = admin.WithFenced
+	}
+	if fenced == admin.WithFenced && c.Controllers {
 		return errors.New("--include-fenced-brokers needs --bootstrap-server")
 	}
 	cluster, err := c.DescribeCluster(ctx, fenced)
@@ -177,7 +180,7 @@ func listEndpoints(ctx context.Context, c *clusterRun) error {
 }
 
 func clusterAPIVersions(ctx context.Context, c *clusterRun) error {
-	cluster, err := c.DescribeCluster(ctx, false)
+	cluster, err := c.DescribeCluster(ctx, admin.WithoutFenced)
 	if err != nil {
 		return err
 	}

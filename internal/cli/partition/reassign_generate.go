@@ -162,7 +162,7 @@ func (t *reassignment) replicaDirs(ctx context.Context, partitions assignment) (
 
 // racksOf are the racks of the brokers that are live. All have one, or none.
 func (t *reassignment) racksOf(ctx context.Context, brokers []int32) (map[int32]*string, error) {
-	cluster, err := t.DescribeCluster(ctx, false)
+	cluster, err := t.DescribeCluster(ctx, admin.WithoutFenced)
 	if err != nil {
 		return nil, err
 	}

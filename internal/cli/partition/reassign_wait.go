@@ -14,11 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-const (
-	maxPollInterval = time.Second
-	// sizeTimeout keeps an unreachable broker from stalling the progress bar.
-	sizeTimeout = 5 * time.Second
-)
+const maxPollInterval = time.Second
 
 // waitAndVerify is --wait: it fails unless the replicas end up where the plan wants them.
 func (t *reassignment) waitAndVerify(ctx context.Context, p *plan) error {
@@ -130,7 +126,7 @@ func (t *reassignment) bytesLeft(ctx context.Context, p *plan, s planState) (lef
 // replicaSizes leaves out the brokers that do not respond.
 func (t *reassignment) replicaSizes(ctx context.Context, brokers []int32) (current, future map[replicaOf]int64) {
 	current, future = map[replicaOf]int64{}, map[replicaOf]int64{}
-	ctx, cancel := context.WithTimeout(ctx, sizeTimeout)
+	ctx, cancel := t.Within(ctx, t.ShortWait()) // an unreachable broker must not stall the progress bar
 	defer cancel()
 	for id, dirs := range t.LogDirs(ctx, brokers) {
 		for _, d := range dirs.Value {

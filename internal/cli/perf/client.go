@@ -30,7 +30,11 @@ func readSettings(cmd *cobra.Command, role admin.Role, oldFileFlag string, pairs
 	if command.Given(cmd, oldFileFlag) && command.Given(cmd, "command-config") {
 		return nil, command.Usagef("--%s cannot be combined with --command-config", oldFileFlag)
 	}
-	props, err := admin.ReadProperties(command.Text(cmd, oldFileFlag) + command.Text(cmd, "command-config"))
+	fileFlag := "command-config"
+	if command.Given(cmd, oldFileFlag) {
+		fileFlag = oldFileFlag
+	}
+	props, err := admin.ReadFlagFile(cmd, fileFlag)
 	if err != nil {
 		return nil, err
 	}

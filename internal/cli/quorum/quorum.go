@@ -71,6 +71,7 @@ type Address struct {
 	*command.Streams
 	Server, Controller string // one of them is empty
 	Props              map[string]string
+	Hurry              time.Duration // see admin.Client.Hurry
 }
 
 func addressOf(s *command.Streams, cmd *cobra.Command) (*Address, error) {
@@ -147,10 +148,15 @@ type Replica struct {
 
 // dial connects to the cluster. Of controllers it takes the active one: only that one knows, and decides.
 func (c *Address) dial(ctx context.Context) (*admin.Client, error) {
-	if c.Controller != "" {
-		return admin.DialController(ctx, c.Streams, c.Controller, c.Props)
+	a, err := admin.New(c.Streams, cmp.Or(c.Controller, c.Server), c.Props)
+	if err != nil {
+		return nil, err
 	}
-	return admin.New(c.Streams, c.Server, c.Props)
+	a.Hurry = c.Hurry
+	if c.Controller == "" {
+		return a, nil
+	}
+	return a.ToActiveController(ctx)
 }
 
 // Load asks the cluster.
@@ -160,7 +166,7 @@ func (q *View) Load(ctx context.Context, c *Address) error {
 		return err
 	}
 	defer a.Close()
-	cluster, err := a.DescribeCluster(ctx, false)
+	cluster, err := a.DescribeCluster(ctx, admin.WithoutFenced)
 	if err != nil {
 		return err
 	}

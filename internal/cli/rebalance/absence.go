@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/balance"
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 // This file decides which brokers a run waits for, and what their absence means for its result.
@@ -20,7 +21,7 @@ func (r *run) awaitBrokers(ctx context.Context, s *survey) (*survey, error) {
 			told = true
 			r.warn("Waiting up to %v for %s to catch up.", r.stallTimeout, brokerNames(r.unready(s)))
 		}
-		err := sleep(ctx, pause)
+		err := admin.Sleep(ctx, pause)
 		if err == nil {
 			s, err = r.survey(ctx)
 		}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 // cancelFlights reverts those of the moves that still run. It leaves one running that has no old
@@ -101,7 +103,7 @@ func (r *run) restoreOrders(ctx context.Context, liftsCordon bool) error {
 			r.warn("Up to %s may have another preferred leader than before: %v", count(len(r.cancelled), "partition"), err)
 			return nil
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := admin.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}

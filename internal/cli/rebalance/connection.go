@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,18 +15,13 @@ import (
 	protocolerr "github.com/ottla-io/ottla/internal/kerr"
 )
 
-const (
-	// attemptTimeout bounds one request, so that a hung broker costs no more before the next is asked.
-	attemptTimeout = 15 * time.Second
-	// controllerTimeoutMillis is what a request allows the controller.
-	controllerTimeoutMillis = 10_000
-)
+// controllerTimeoutMillis is what a request allows the controller.
+const controllerTimeoutMillis = 10_000
 
 // connection reaches the cluster through any broker, since a run outlives its bootstrap servers.
 type connection struct {
-	seed      *admin.Client
-	addresses []string // the first is asked; one that fails goes to the end
-	nodes     []kmsg.DescribeClusterResponseBroker
+	seed  *admin.Client
+	nodes []kmsg.DescribeClusterResponseBroker
 
 	// owner is the name under which this run holds the journal, and revision that of its last write.
 	owner    string
@@ -38,31 +32,18 @@ type connection struct {
 }
 
 func newConnection(seed *admin.Client) *connection {
-	return &connection{
-		seed: seed, addresses: slices.Clone(seed.Seeds), seen: map[string]int64{},
-	}
+	return &connection{seed: seed, seen: map[string]int64{}}
 }
 
 func (c *connection) close() { c.seed.Close() }
 
 // connect finds the brokers, and checks the rights on the cluster.
 func (c *connection) connect(ctx context.Context, toChange bool) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeClusterAuthorizedOperations, req.IncludeFencedBrokers = true, true
-	response, err := c.seed.Ask(ctx, "listNodes", req)
+	cluster, err := c.seed.DescribeCluster(ctx, admin.FencedIfKnown)
 	if err != nil {
 		return err
 	}
-	cluster := response.(*kmsg.DescribeClusterResponse)
-	if err := errorOf(cluster.ErrorCode, cluster.ErrorMessage); err != nil {
-		return fmt.Errorf("describe the cluster: %w", err)
-	}
-	home, err := c.seed.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	c.addresses = []string{home} // another seed may be silent
-	c.setNodes(cluster.Brokers)
+	c.nodes = cluster.Brokers
 	needed := []kmsg.ACLOperation{kmsg.ACLOperationDescribe}
 	if toChange {
 		needed = append(needed, kmsg.ACLOperationAlter, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs)
@@ -89,29 +70,18 @@ func missingRights(authorized int32, needed ...kmsg.ACLOperation) string {
 	return strings.Join(missing, ", ")
 }
 
-func (c *connection) setNodes(nodes []kmsg.DescribeClusterResponseBroker) {
-	slices.SortFunc(nodes, func(a, b kmsg.DescribeClusterResponseBroker) int { return int(a.NodeID) - int(b.NodeID) })
-	c.nodes = nodes
-	for _, n := range nodes {
-		if address := admin.AddressOf(n); !n.IsFenced && !slices.Contains(c.addresses, address) {
-			c.addresses = append(c.addresses, address)
-		}
-	}
-}
-
 // refreshNodes asks which brokers are registered, and which of them are fenced.
 func (c *connection) refreshNodes(ctx context.Context) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeFencedBrokers = true
-	cluster, err := ask[*kmsg.DescribeClusterResponse](ctx, c, req)
-	if err != nil {
-		return err
-	}
-	if err := errorOf(cluster.ErrorCode, cluster.ErrorMessage); err != nil {
-		return fmt.Errorf("describe the cluster: %w", err)
-	}
-	c.setNodes(cluster.Brokers)
-	return nil
+	return c.anyBroker(ctx, func(address string) error {
+		if err := c.awaitJournal(ctx, address); err != nil {
+			return err
+		}
+		cluster, err := c.seed.DescribeClusterAt(ctx, c.seed.At(address, c.seed.FailoverWait()), admin.FencedIfKnown)
+		if err == nil {
+			c.nodes = cluster.Brokers
+		}
+		return classify(kmsg.DescribeCluster, err)
+	})
 }
 
 // node returns nil for a broker that is not registered.
@@ -172,17 +142,20 @@ func hasCode(code int16, errs ...*kerr.Error) bool {
 
 // send makes one attempt at one broker. Any goroutine may call it.
 func (c *connection) send(ctx context.Context, address string, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	response, err := c.seed.Send(ctx, address, req)
+	response, err := c.seed.At(address, c.seed.FailoverWait()).Request(ctx, req)
+	return response, classify(kmsg.Key(req.Key()), err)
+}
+
+// classify marks a request's failure as transient, unless no other attempt can succeed.
+func classify(api kmsg.Key, err error) error {
 	if err == nil {
-		return response, nil
+		return nil
 	}
-	err = fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
-	if admin.Rejected(err) {
-		return nil, err
+	err = fmt.Errorf("%s: %w", api.Name(), err)
+	if admin.Rejected(err) || errors.Is(err, kerr.UnsupportedVersion) {
+		return err
 	}
-	return nil, transient{err}
+	return transient{err}
 }
 
 // sendCurrent is send to a broker that has caught up with this run's last write to the journal.
@@ -204,17 +177,13 @@ func ask[R kmsg.Response](ctx context.Context, c *connection, req kmsg.Request) 
 	return typed, err
 }
 
-func (c *connection) anyBroker(ctx context.Context, try func(address string) error) (err error) {
-	for range c.addresses {
-		if err = try(c.addresses[0]); !isTransient(err) || ctx.Err() != nil {
-			break
-		}
-		c.rotate()
+func (c *connection) anyBroker(ctx context.Context, try func(address string) error) error {
+	err := c.seed.AtAnyBroker(ctx, isTransient, try)
+	if admin.CauseOf(err) != 0 && !admin.Rejected(err) { // no broker is reachable for now
+		return transient{err}
 	}
 	return err
 }
-
-func (c *connection) rotate() { c.addresses = append(c.addresses[1:], c.addresses[0]) }
 
 // askBroker sends a request to one live broker. Any goroutine may call it.
 func askBroker[R kmsg.Response](ctx context.Context, c *connection, id int32, req kmsg.Request) (R, error) {
@@ -245,31 +214,13 @@ func eachBroker(ids []int32, do func(i int, id int32) error) (first error) {
 // retry repeats an idempotent step while it fails with a transient error, for default.api.timeout.ms.
 // Before each repetition it changes to another broker, and asks which brokers are up.
 func (c *connection) retry(ctx context.Context, step func() error) error {
-	deadline := time.Now().Add(c.seed.Timeout)
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		err := step()
-		if ctx.Err() != nil && err != nil {
-			return ctx.Err()
-		}
-		if !isTransient(err) || time.Now().After(deadline) {
-			return err
-		}
-		if err := sleep(ctx, pause); err != nil {
-			return err
-		}
-		c.rotate()
-		if c.revision > 0 && errors.Is(c.checkOwner(ctx), errTakenOver) {
+	return c.seed.Retry(ctx, isTransient, func(isRetry bool) error {
+		if isRetry && c.revision > 0 && errors.Is(c.checkOwner(ctx), errTakenOver) {
 			return errTakenOver
 		}
-		_ = c.refreshNodes(ctx) // if it fails, so does the step
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+		if isRetry {
+			_ = c.refreshNodes(ctx) // if it fails, so does the step
+		}
+		return step()
+	})
 }

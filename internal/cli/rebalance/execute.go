@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/balance"
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 const (
@@ -142,7 +143,7 @@ func (r *run) planAgain(ctx context.Context, goals balance.Goals) (*survey, *bal
 			told = obstacle
 			r.warn("Waiting up to %v for %s.", time.Until(deadline).Round(time.Second), obstacle)
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := admin.Sleep(ctx, pause); err != nil {
 			return nil, nil, err
 		}
 		if err := r.retry(ctx, func() error { return r.checkOwner(ctx) }); err != nil {
@@ -190,7 +191,7 @@ func (r *run) carryOut(ctx context.Context, s *survey, moves []balance.Move) (wh
 					partition{rest[0].Topic, rest[0].Partition}, size(rest[0].Size))
 			}
 			r.meter.show(r, "waiting for disk space", 0)
-			if err := sleep(ctx, min(maxPoll, r.stallTimeout)); err != nil {
+			if err := admin.Sleep(ctx, min(maxPoll, r.stallTimeout)); err != nil {
 				return false, err
 			}
 			continue

@@ -30,8 +30,6 @@ const (
 	nobody             = "none"
 	// maxState leaves room below the 32,767 bytes of a config value for the rates that a run adds.
 	maxState = 24_000
-	// lagTimeout is how long a broker may take to show a write, before another is asked.
-	lagTimeout = 5 * time.Second
 )
 
 var errTakenOver = errors.New("another `ottla rebalance` has taken this run over, or has cancelled it")
@@ -154,7 +152,7 @@ func (c *connection) stamp(revision int64) string {
 }
 
 func (c *connection) pollJournal(ctx context.Context, address string, done func(owner, state string) (bool, error)) error {
-	deadline := time.Now().Add(lagTimeout)
+	deadline := time.Now().Add(c.seed.Stretch(c.seed.ShortWait())) // then another broker is asked
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
 		owner, state, err := c.fetchJournal(ctx, address)
 		if err != nil {
@@ -166,7 +164,7 @@ func (c *connection) pollJournal(ctx context.Context, address string, done func(
 		if time.Now().After(deadline) {
 			return transient{fmt.Errorf("the broker at %s does not show the run's latest change of the metadata", address)}
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := admin.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -212,7 +210,7 @@ func (r *run) claim(ctx context.Context, found storedJournal) error {
 	}
 	err := r.retry(ctx, func() error { return r.alterJournal(ctx, set(ownerKey, ownerPrefix+r.owner)) })
 	if err == nil && found.unfinished() {
-		err = sleep(ctx, r.takeoverPause()) // a live owner may be about to start what it has just written
+		err = admin.Sleep(ctx, r.takeoverPause()) // a live owner may be about to start what it has just written
 	}
 	if err == nil {
 		err = r.retry(ctx, read)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 // throttleCheck is the time between looks at the throttles. The moves run at full speed for up to
@@ -13,7 +15,7 @@ const throttleCheck = 100 * time.Millisecond
 // sleepThrottled waits, and meanwhile keeps the running moves throttled.
 func (r *run) sleepThrottled(ctx context.Context, w *watch, running []flight, pause time.Duration) error {
 	if r.throttle == noThrottle {
-		return sleep(ctx, pause)
+		return admin.Sleep(ctx, pause)
 	}
 	for end := time.Now().Add(pause); time.Now().Before(end); {
 		setRates, err := r.setRates(ctx)
@@ -30,7 +32,7 @@ func (r *run) sleepThrottled(ctx context.Context, w *watch, running []flight, pa
 				"pause it to avoid a burst each time.")
 		}
 		w.sawThrottles = !wasMissing
-		if err := sleep(ctx, min(throttleCheck, time.Until(end))); err != nil {
+		if err := admin.Sleep(ctx, min(throttleCheck, time.Until(end))); err != nil {
 			return err
 		}
 	}

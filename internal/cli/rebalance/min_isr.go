@@ -2,12 +2,15 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
@@ -77,6 +80,9 @@ func (r *run) brokersThatExcludeAdding(ctx context.Context) (map[int32]bool, err
 		err := eachBroker(ids, func(i int, id int32) error {
 			response, err := askBroker[*kmsg.DescribeClusterResponse](ctx, r.connection, id, r.minISRQuery())
 			confirms[i] = err == nil && admin.MinISRExcludesAdding(response)
+			if errors.Is(err, kerr.UnsupportedVersion) { // so it is no Ottla
+				return nil
+			}
 			return err
 		})
 		for i, id := range ids {

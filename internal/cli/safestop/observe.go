@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -17,9 +16,6 @@ import (
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/storage"
 )
-
-// brokerTimeout is how long a broker may take to list its logs.
-const brokerTimeout = 10 * time.Second
 
 // checker gathers the evidence about one node.
 type checker struct {
@@ -64,7 +60,7 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 	if err != nil {
 		return verdict{}, err
 	}
-	registered, err := c.client.DescribeCluster(ctx, true /* fenced */)
+	registered, err := c.client.DescribeCluster(ctx, admin.FencedIfKnown)
 	if err != nil {
 		return verdict{}, fmt.Errorf("list the brokers: %w", err)
 	}
@@ -123,8 +119,6 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 // listLogs asks all brokers at once for their logs, and returns the brokers that respond. It adds
 // the others to silent.
 func listLogs(ctx context.Context, brokers []*broker, silent map[int32]error) (responsive []*broker, err error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
-	defer cancel()
 	var wg sync.WaitGroup
 	for _, b := range brokers {
 		wg.Go(func() { b.err = b.listLogs(ctx) })
@@ -147,7 +141,7 @@ func listLogs(ctx context.Context, brokers []*broker, silent map[int32]error) (r
 }
 
 func (b *broker) listLogs(ctx context.Context) error {
-	answer, err := b.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	answer, err := b.client.At(b.address, 2*b.client.ShortWait()).Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {
 		return err
 	}

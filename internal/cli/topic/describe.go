@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -296,7 +295,7 @@ func shownConfigs(all []admin.Config) []admin.Config {
 // reassignments returns the partitions that are on the move. Only this part of a description needs the
 // controller, so it gets a short wait. A cluster or a user that cannot list them has none.
 func (t *topics) reassignments(ctx context.Context) (_ map[storage.TopicPartition]admin.Reassignment, isKnown bool) {
-	ctx, cancel := context.WithTimeout(ctx, max(5*time.Second, t.Timeout/12))
+	ctx, cancel := t.Within(ctx, t.ShortWait())
 	defer cancel()
 	moving, err := t.Reassignments(ctx)
 	if !errors.Is(err, kerr.UnsupportedVersion) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {

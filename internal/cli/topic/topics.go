@@ -300,7 +300,11 @@ func (t *topics) create(ctx context.Context) error {
 		rt.Configs = append(rt.Configs, rc)
 	}
 	req.Topics = append(req.Topics, rt)
-	answer, err := t.Ask(ctx, "createTopics", req)
+	var change kmsg.Request = req
+	if command.Given(t.cmd, "if-not-exists") {
+		change = admin.SafeToRepeat(req)
+	}
+	answer, err := t.Ask(ctx, "createTopics", change)
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// blockingPatience keeps an explanation quick when brokers are down.
-const blockingPatience = 2 * time.Second
-
 // Blocking names the transaction that holds back a partition's last stable offset. It is empty if
 // there is none, or if the partition's leader does not respond.
 func Blocking(ctx context.Context, client *admin.Client, tp storage.TopicPartition) string {
-	ctx, cancel := context.WithTimeout(ctx, blockingPatience)
+	ctx, cancel := client.Within(ctx, client.ShortWait()*2/5) // an explanation stays quick when brokers are down
 	defer cancel()
 	open, _ := openTransactions(ctx, client, tp)
 	if len(open) == 0 {

@@ -67,7 +67,16 @@ func (e *Encoder) BadVersion() {
 }
 
 // Lost records that a field has a value but no place in this version.
-func (e *Encoder) Lost(field string) { e.Fail("no field " + field + " in this version") }
+func (e *Encoder) Lost(field string) {
+	if e.err == nil {
+		e.err = LostField(field)
+	}
+}
+
+// LostField is the error for a field that has a value, is not ignorable, and is missing from the encoded version.
+type LostField string
+
+func (f LostField) Error() string { return "no field " + string(f) + " in this version" }
 
 // Null records that a field is null and must not be.
 func (e *Encoder) Null(field string) { e.Fail("field " + field + " must not be null") }

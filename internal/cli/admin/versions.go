@@ -1,0 +1,100 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+)
+
+// checkVersion returns an error if a request has a value that its negotiated version cannot carry. franz-go would
+// leave the field out, and the node would then do something else than the user has asked for.
+//
+// Package protocol knows which fields Kafka marks as ignorable, and its encoder refuses to lose any other. So the
+// request is translated into that package's type through each version that could have a further field, and is then
+// encoded in the negotiated one.
+func checkVersion(req kmsg.Request) *Error {
+	schema, negotiated := protocol.Lookup(req.Key()), req.GetVersion()
+	if _, isPrivate := req.(*privateRequest); isPrivate || schema == nil {
+		return nil
+	}
+	defer req.SetVersion(negotiated)
+	for version := min(schema.Max, req.MaxVersion()); version >= schema.Min; version-- {
+		req.SetVersion(version)
+		message := protocol.NewRequest(req.Key())
+		if message.Decode(wire.NewDecoder(req.AppendTo(nil)), version) != nil {
+			continue // for example, this version forbids a null that the negotiated one allows
+		}
+		option := newerValue(message, negotiated)
+		if version != negotiated && option == "" {
+			clearOtherForm(message, req)
+			_, err := message.Encode(nil, clamp(negotiated, schema.Min, schema.Max))
+			if lost, ok := errors.AsType[wire.LostField](err); ok {
+				option = string(lost)
+			}
+		}
+		if option != "" {
+			return &Error{kerr.UnsupportedVersion.Code, fmt.Sprintf("the node does not support %s in version %d of %s, so the request was not sent; "+
+				"leave out the option that needs it, or upgrade the cluster", option, negotiated, schema.Name)}
+		}
+	}
+	return nil
+}
+
+// firstVersionOfTime has the version of ListOffsets that has introduced each special time. An older broker takes such
+// a value for an ordinary timestamp, and returns a wrong offset.
+var firstVersionOfTime = map[string]int16{"max-timestamp": 7, "earliest-local": 8, "latest-tiered": 9, "earliest-pending-upload": 11}
+
+// newerValue names a value that fits its field in a version, but has its meaning only in later ones.
+func newerValue(message protocol.Request, version int16) string {
+	m, ok := message.(*protocol.ListOffsetsRequest)
+	if !ok {
+		return ""
+	}
+	for name, first := range firstVersionOfTime {
+		for _, t := range m.Topics {
+			if version < first && slices.ContainsFunc(t.Partitions, func(p protocol.ListOffsetsRequestListOffsetsPartition) bool { return p.Timestamp == OffsetTimes[name] }) {
+				return "the time " + name
+			}
+		}
+	}
+	return ""
+}
+
+// clearOtherForm empties the fields whose content the request also has in the form of other versions. For example,
+// FindCoordinator has one key up to version 3 and a list afterwards, and the caller fills in both.
+func clearOtherForm(message protocol.Request, req kmsg.Request) {
+	switch r := req.(type) {
+	case *kmsg.FindCoordinatorRequest:
+		if len(r.CoordinatorKeys) > 0 && r.CoordinatorKey == r.CoordinatorKeys[0] {
+			m := message.(*protocol.FindCoordinatorRequest)
+			m.Key, m.CoordinatorKeys = "", nil
+		}
+	case *kmsg.OffsetFetchRequest:
+		m := message.(*protocol.OffsetFetchRequest)
+		if len(r.Groups) > 0 && r.Topics == nil { // which is franz-go's default, and no choice of the caller's
+			m.Topics = []protocol.OffsetFetchRequestTopic{}
+		}
+		if len(r.Groups) > 0 && r.Group == r.Groups[0].Group && r.Groups[0].Topics == nil {
+			m.GroupId, m.Groups = "", nil
+		}
+	case *kmsg.DeleteTopicsRequest:
+		if len(r.TopicNames) == len(r.Topics) {
+			message.(*protocol.DeleteTopicsRequest).Topics = nil
+		}
+	case *kmsg.FetchRequest:
+		if r.ReplicaID == r.ReplicaState.ID {
+			m := message.(*protocol.FetchRequest)
+			m.ReplicaId, m.ReplicaState = -1, protocol.NewFetchRequestReplicaState()
+		}
+	case *kmsg.ListConfigResourcesRequest: // version 0 lists the subscriptions of client metrics, and nothing else
+		if slices.Equal(r.ResourceTypes, []int8{int8(kmsg.ConfigResourceTypeClientMetrics)}) {
+			message.(*protocol.ListConfigResourcesRequest).ResourceTypes = nil
+		}
+	}
+}
