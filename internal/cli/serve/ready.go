@@ -101,7 +101,8 @@ func askReady(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // the default one would obey HTTP_PROXY
+	resp, err := direct.Do(req)
 	if err != nil {
 		return err
 	}
