@@ -115,7 +115,7 @@ func (c *copier) send(f *fetch) {
 	req, version := c.metadata.FetchRequest(positions, int32(maxBytes), int32(max(maxResponseBytes/len(positions), minPartitionBytes)), maxWait)
 	c.inFlight[f.addr]++
 	c.total++
-	f.client.SendLent(req, version, source.RequestTimeout+maxWait, func(resp protocol.Response, buffer *env.Buffer, err error) {
+	f.client.SendLent(req, version, c.cluster.Timeout()+maxWait, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		c.task.Post(func() {
 			f.resp, _ = resp.(*protocol.FetchResponse)
 			f.buffer, f.err, c.arrived = buffer, err, append(c.arrived, f)

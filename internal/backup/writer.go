@@ -124,7 +124,10 @@ func Run(t *task.Task, o Options) error {
 		idle: map[string][]*rpc.Client{}, olderSince: map[uint64]time.Duration{}, warned: map[string]bool{},
 		startedMs: t.NowMs(), overdue: map[string]bool{}, addresses: map[int32]string{}, backoffs: map[backoffKey]backoff{},
 	}
-	w.cluster = source.New(source.Options{Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap, IsBackup: true})
+	w.cluster = source.New(source.Options{
+		Env: t.Env, Queue: t.Queue, Dialer: o.Dialer, Name: "cluster", ClientID: o.ClientID, Bootstrap: o.Bootstrap, IsBackup: true,
+		SkipsSilent: o.Once, // such a run repeats an incomplete round, by when a frozen broker has been replaced
+	})
 	defer w.close()
 	if err := w.resume(); err != nil {
 		return err
@@ -132,6 +135,7 @@ func Run(t *task.Task, o Options) error {
 	progressed, nextWarning := t.Env.Monotonic(), t.Env.Monotonic()
 	for attempt := 1; ; attempt++ {
 		r := &round{writer: w, started: t.Env.Monotonic(), isSilent: map[string]bool{}}
+		w.cluster.ForgetSilent()
 		err := r.run()
 		if w.report(err); errors.As(err, new(fatal)) || err != nil && w.status.Checkpoints == 0 {
 			return err

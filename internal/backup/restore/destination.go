@@ -79,7 +79,7 @@ func (d *destination) connect() (err error) {
 	req.Topics, req.AllowAutoTopicCreation = nil, false
 	for range d.addresses {
 		var resp protocol.Response
-		resp, err = d.send(req, 12, 10*time.Second)
+		resp, err = d.send(req, 12, max(10*time.Second, d.dialer.SetupTimeout))
 		m, ok := resp.(*protocol.MetadataResponse)
 		if !ok || m.ClusterId == nil {
 			continue

@@ -320,7 +320,7 @@ func (c *comparison) fetch(tail source.Tail) ([]byte, error) {
 	req, version := c.metadata.FetchRequest([]source.Position{{Partition: name, Offset: offset}}, fetchBytes, fetchBytes, 500*time.Millisecond)
 	for range maxEmptyFetches {
 		resp, err := task.Await(c.Task, func(done func(protocol.Response, error)) {
-			c.clients[addr].Send(req, version, source.RequestTimeout, done)
+			c.clients[addr].Send(req, version, c.cluster.Timeout(), done)
 		})
 		fetched, ok := resp.(*protocol.FetchResponse)
 		if !ok {

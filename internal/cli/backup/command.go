@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -24,6 +25,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/logging/plural"
+	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/remotestore"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security"
@@ -140,23 +142,29 @@ func (s *session) cluster() (c cluster, err error) {
 		return c, err
 	}
 	s.closes = append(s.closes, client.Close)
-	c.bootstrap = s.respondingFirst(c.bootstrap, properties)
 	c.dialer, c.clientID = rpc.Dialer{Security: client, AnyRelease: true}, cmp.Or(properties["client.id"], "ottla-backup")
-	return c, nil
+	return c, s.probe(&c, properties)
 }
 
-// respondingFirst moves a seed that responds to the front. The backup's own client decides whether a failure is final.
-func (s *session) respondingFirst(seeds []string, properties map[string]string) []string {
+// probe moves a seed that responds to the front, and gives the dialer time for a slow link or login. Apart from seeds
+// of two clusters, the backup's own client decides whether a failure is final.
+func (s *session) probe(c *cluster, properties map[string]string) error {
 	settings := admin.NewSettings(admin.AdminClient, properties, nil)
-	if _, err := settings.Options(seeds); err != nil {
-		return seeds
+	if _, err := settings.Options(c.bootstrap); err != nil {
+		return nil // the backup's client has accepted the settings that it uses
 	}
 	seed, err := settings.FindSeed(s.cmd.Context(), s.Streams)
+	if errors.Is(err, admin.ErrTwoClusters) {
+		return err
+	}
 	if err != nil {
 		fmt.Fprintf(s.Err, "Warning: %v\n", err)
 	}
-	i := max(0, slices.Index(seeds, seed))
-	return slices.Concat(seeds[i:], seeds[:i])
+	i := max(0, slices.Index(c.bootstrap, seed))
+	c.bootstrap = slices.Concat(c.bootstrap[i:], c.bootstrap[:i])
+	c.dialer.SetupTimeout = settings.Stretch(source.RequestTimeout)
+	c.dialer.SetupTimeoutMax = 3 * c.dialer.SetupTimeout
+	return nil
 }
 
 // pattern returns a flag's expression, which must match a whole name.

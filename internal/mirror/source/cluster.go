@@ -41,6 +41,17 @@ type Options struct {
 	ClusterID string // "" accepts any
 	// IsBackup keeps the words source and mirror out of the errors.
 	IsBackup bool
+	// SkipsSilent makes requests fail at once for a broker that has let one time out, until ForgetSilent is called.
+	// It does not apply to a cluster of one broker, which no other can replace.
+	SkipsSilent bool
+}
+
+// Timeout is RequestTimeout, or more for a backup whose dialer allows for a slow login.
+func (o *Options) Timeout() time.Duration {
+	if o.IsBackup {
+		return max(RequestTimeout, o.Dialer.SetupTimeout)
+	}
+	return RequestTimeout
 }
 
 // Cluster holds the connections to a source, apart from those that fetch records.
@@ -66,6 +77,13 @@ func (c *Cluster) Close() {
 	c.closed = true
 	for _, addr := range slices.Sorted(maps.Keys(c.connections)) {
 		c.connections[addr].close()
+	}
+}
+
+// ForgetSilent gives the brokers that have let a request time out another chance.
+func (c *Cluster) ForgetSilent() {
+	for _, addr := range slices.Sorted(maps.Keys(c.connections)) {
+		c.connections[addr].silence = nil
 	}
 }
 

@@ -21,6 +21,7 @@ type connection struct {
 	addr     string
 	client   *rpc.Client // nil until there is something to send
 	inFlight int
+	silence  error // the timeout of an earlier request, with Options.SkipsSilent
 
 	isIdentified bool // the source's cluster id has been seen at this address
 	// mutedUntil is the monotonic time until which the broker does not read the connection (KIP-219).
@@ -106,6 +107,9 @@ func send[R protocol.Response](conn *connection, build builder, limit int16, don
 				again()
 				return
 			}
+			if c.SkipsSilent && len(c.known) > 1 && errors.Is(err, rpc.ErrTimeout) {
+				conn.silence = err
+			}
 			r, _ := resp.(R)
 			done(r, conn.explain(err))
 		})
@@ -114,13 +118,16 @@ func send[R protocol.Response](conn *connection, build builder, limit int16, don
 	case c.closed:
 		conn.inFlight++
 		finish(nil, rpc.ErrClosed)
+	case conn.silence != nil:
+		conn.inFlight++
+		finish(nil, conn.silence)
 	case wait > 0:
 		c.Queue.After(wait, "throttled by source", again)
 	default:
 		if conn.inFlight++; conn.client == nil {
 			conn.client = c.Dial(conn.addr)
 		}
-		conn.client.SendBuilt(build, limit, RequestTimeout, finish)
+		conn.client.SendBuilt(build, limit, c.Timeout(), finish)
 	}
 }
 
