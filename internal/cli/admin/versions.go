@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -66,7 +67,7 @@ func newerValue(message protocol.Request, version int16) string {
 	return ""
 }
 
-// clearOtherForm empties the fields whose content the request also has in the form of other versions. For example,
+// clearOtherForm empties the fields whose meaning the request keeps in the versions that lack them. For example,
 // FindCoordinator has one key up to version 3 and a list afterwards, and the caller fills in both.
 func clearOtherForm(message protocol.Request, req kmsg.Request) {
 	switch r := req.(type) {
@@ -77,7 +78,7 @@ func clearOtherForm(message protocol.Request, req kmsg.Request) {
 		}
 	case *kmsg.OffsetFetchRequest:
 		m := message.(*protocol.OffsetFetchRequest)
-		if len(r.Groups) > 0 && r.Topics == nil { // which is franz-go's default, and no choice of the caller's
+		if r.Topics == nil { // which is franz-go's default, and no choice of the caller's
 			m.Topics = []protocol.OffsetFetchRequestTopic{}
 		}
 		if len(r.Groups) > 0 && r.Group == r.Groups[0].Group && r.Groups[0].Topics == nil {
@@ -91,6 +92,15 @@ func clearOtherForm(message protocol.Request, req kmsg.Request) {
 		if r.ReplicaID == r.ReplicaState.ID {
 			m := message.(*protocol.FetchRequest)
 			m.ReplicaId, m.ReplicaState = -1, protocol.NewFetchRequestReplicaState()
+		}
+	case *kmsg.CreateDelegationTokenRequest:
+		if r.OwnerPrincipalType == nil && r.OwnerPrincipalName == nil { // the caller owns the token, as in older versions
+			m := message.(*protocol.CreateDelegationTokenRequest)
+			m.OwnerPrincipalType, m.OwnerPrincipalName = new(""), new("")
+		}
+	case *kmsg.ListGroupsRequest: // a broker without this filter has only classic groups
+		if slices.ContainsFunc(r.TypesFilter, func(kind string) bool { return strings.EqualFold(kind, "classic") }) {
+			message.(*protocol.ListGroupsRequest).TypesFilter = nil
 		}
 	case *kmsg.ListConfigResourcesRequest: // version 0 lists the subscriptions of client metrics, and nothing else
 		if slices.Equal(r.ResourceTypes, []int8{int8(kmsg.ConfigResourceTypeClientMetrics)}) {

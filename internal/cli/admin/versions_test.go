@@ -2,6 +2,7 @@ package admin
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,6 +29,9 @@ func TestAVersionMustCarryEveryFieldThatIsNotIgnorable(t *testing.T) {
 		{&kmsg.FindCoordinatorRequest{CoordinatorKey: "g", CoordinatorKeys: []string{"g"}}, 3, ""},
 		{&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{32}}, 0, "ResourceTypes"},
 		{&kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{16}}, 0, ""},
+		{&kmsg.ListGroupsRequest{TypesFilter: []string{"consumer"}}, 4, "TypesFilter"},
+		{&kmsg.ListGroupsRequest{TypesFilter: []string{"Classic", "consumer"}}, 4, ""},
+		{&kmsg.CreateDelegationTokenRequest{OwnerPrincipalType: new("User"), OwnerPrincipalName: new("a")}, 2, "OwnerPrincipal"},
 		{atTime(-1), 3, ""}, // the leader epoch is ignorable
 		{atTime(-4), 7, "earliest-local"},
 		{atTime(-4), 8, ""},
@@ -36,6 +40,21 @@ func TestAVersionMustCarryEveryFieldThatIsNotIgnorable(t *testing.T) {
 		err := checkVersion(c.req)
 		if (err == nil) != (c.lost == "") || (err != nil && !strings.Contains(err.Text, c.lost)) || c.req.GetVersion() != c.version {
 			t.Errorf("%+v in version %d: want %q lost, got %v", c.req, c.version, c.lost, err)
+		}
+	}
+}
+
+func TestARequestWithoutOptionsPassesInEveryVersion(t *testing.T) {
+	for _, key := range slices.Concat(readingAPIs, settingAPIs, controllerAPIs) {
+		req := key.Request()
+		if m, ok := req.(*kmsg.MetadataRequest); ok {
+			m.AllowAutoTopicCreation = true // Kafka's default, and not franz-go's
+		}
+		for version := range req.MaxVersion() + 1 {
+			req.SetVersion(version)
+			if err := checkVersion(req); err != nil {
+				t.Error(err)
+			}
 		}
 	}
 }
