@@ -1,6 +1,7 @@
 package sasl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -170,6 +171,30 @@ func (o Options) password(options map[string]string) (user, password string, err
 // LoginModules returns the modules of an inline JAAS configuration or, without one, those of the
 // first of some sections that the JAAS file has. key names the inline setting in errors.
 func LoginModules(key, inline string, sections ...string) ([]jaas.Module, error) {
+	modules, err := readLoginModules(key, inline, sections)
+	for _, m := range modules {
+		err = cmp.Or(err, checkModuleAllowed(m.Class))
+	}
+	return modules, err
+}
+
+// checkModuleAllowed applies the JVM options with which an operator restricts login modules. As in
+// Kafka, a list of allowed modules replaces that of the disallowed ones.
+func checkModuleAllowed(class string) error {
+	const allowed, disallowed = "org.apache.kafka.allowed.login.modules", "org.apache.kafka.disallowed.login.modules"
+	if list, isSet := config.SystemProperty(allowed); isSet {
+		if !slices.Contains(strings.Split(list, ","), class) {
+			return fmt.Errorf("a login module of the JAAS configuration is not in the JVM option -D%s; add it there", allowed)
+		}
+		return nil
+	}
+	if list, _ := config.SystemProperty(disallowed); slices.Contains(strings.Split(list, ","), class) {
+		return fmt.Errorf("login module %s is in the JVM option -D%s; remove it there", class, disallowed)
+	}
+	return nil
+}
+
+func readLoginModules(key, inline string, sections []string) ([]jaas.Module, error) {
 	const property = "java.security.auth.login.config"
 	if inline != "" {
 		modules, err := jaas.ParseModules(inline)

@@ -133,3 +133,16 @@ func TestServersFailClosed(t *testing.T) {
 		}
 	}
 }
+
+func TestJVMOptionsRestrictLoginModules(t *testing.T) {
+	const allowed, disallowed = " -Dorg.apache.kafka.allowed.login.modules=", " -Dorg.apache.kafka.disallowed.login.modules="
+	for options, isAllowed := range map[string]bool{
+		"": true, allowed + "a.B,a.Module": true, allowed + "a.B": false, allowed: false,
+		disallowed + "a.B": true, disallowed + "a.Module": false, disallowed + "a.Module" + allowed + "a.Module": true,
+	} {
+		t.Setenv("KAFKA_OPTS", options)
+		if _, err := LoginModules("sasl.jaas.config", "a.Module required;"); (err == nil) != isAllowed {
+			t.Errorf("with %q: got %v", options, err)
+		}
+	}
+}
