@@ -43,7 +43,7 @@ func (s *transcript) joinShareGroup(group, id string, topic uuid.UUID) *shareMem
 	return m
 }
 
-func (m *shareMember) fetch(what string, maxRecords int32, change ...func(*protocol.ShareFetchRequest)) {
+func (m *shareMember) fetch(what string, maxRecords int32, change ...func(*protocol.ShareFetchRequest)) *protocol.ShareFetchResponse {
 	req := &protocol.ShareFetchRequest{
 		GroupId: &m.group, MemberId: &m.id, ShareSessionEpoch: m.sessionEpoch, MaxWaitMs: 20_000, MinBytes: 1, MaxBytes: 1 << 20,
 		MaxRecords: maxRecords, BatchSize: 8,
@@ -53,9 +53,11 @@ func (m *shareMember) fetch(what string, maxRecords int32, change ...func(*proto
 		c(req)
 	}
 	version := max(int16(1+len(m.lines)%2), 2*int16(req.ShareAcquireMode))
-	if tell[*protocol.ShareFetchResponse](m.transcript, m.id+" "+what, version, req).ErrorCode == 0 {
+	resp := tell[*protocol.ShareFetchResponse](m.transcript, m.id+" "+what, version, req)
+	if resp.ErrorCode == 0 {
 		m.sessionEpoch++
 	}
+	return resp
 }
 
 func briefly(r *protocol.ShareFetchRequest) { r.MaxWaitMs = 100 }
@@ -264,7 +266,13 @@ func shareLimitsStory(s *transcript, topic uuid.UUID) {
 	for range 3 {
 		s.produce("t", 0, batch(60))
 	}
-	s.quietly(func() { m.fetch("Kafka also returns the marker", 500) })
+	s.quietly(func() {
+		const marker = 25
+		first := m.fetch("Kafka also returns the marker", 500).Responses[0].Partitions[0].AcquiredRecords[0].FirstOffset
+		if !*kafka && first != marker+1 {
+			s.t.Errorf("the first acquired offset is %d; the marker at %d is not delivered", first, marker)
+		}
+	})
 	m.fetch("all locks are taken", 500, briefly)
 	m.ack("renewal", 26, 85, renew)
 	m.ack("not delivered", 146, 146, accept)
