@@ -221,7 +221,14 @@ var conditions = []condition{
 		"reassign-partitions --(verify|cancel)":   `(?s)TopicAuthorizationException: topic t1: .*Changed the throttle of topic t0, t2`,
 		"rebalance":                               `TOPIC_AUTHORIZATION_FAILED.*hidden`,
 	}},
-	{name: "300 ms away with TLS and SCRAM", secured: true, way: way{hasTLS: true, delay: 300 * time.Millisecond}, wait: 4 * time.Second, except: allWell},
+	{
+		name: "300 ms away with TLS and SCRAM", secured: true, way: way{hasTLS: true, delay: 300 * time.Millisecond}, wait: 4 * time.Second, except: allWell,
+		arrange: func(w *world) {
+			if !w.isVirtual { // explain then connects to the other brokers only after the first has responded
+				w.vars["BROKERS"] = w.vars["BROKER"]
+			}
+		},
+	},
 	{name: "a narrow link", hasBigBatches: true, way: way{bytesPerSecond: 2_000_000}, wait: time.Second, except: allWell},
 	{name: "a quota", hasBigBatches: true, arrange: (*world).setQuota},
 	{

@@ -62,7 +62,7 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		return err
 	}
 	name := [...]string{Groups: "__consumer_offsets", Transactions: "__transaction_state"}[kind]
-	topic, err := a.describeIfVisible(ctx, name)
+	topic, err := a.DescribeIfVisible(ctx, name)
 	switch {
 	case err == nil:
 		err = a.listByPartition(ctx, kind, topic, collect)
@@ -92,8 +92,9 @@ func (a *Client) hasBrokerRights() bool {
 	return a.actsAsBroker
 }
 
-// describeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
-func (a *Client) describeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
+// DescribeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
+// A topic that is missing from that listing may exist, so its error is TOPIC_AUTHORIZATION_FAILED.
+func (a *Client) DescribeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
 	if _, err := a.Connect(ctx); err != nil {
 		return none, err
 	}
@@ -104,7 +105,7 @@ func (a *Client) describeIfVisible(ctx context.Context, name string) (none kmsg.
 	if i := slices.IndexFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == name }); i >= 0 {
 		return topics[i], AnswerError(topics[i].ErrorCode, nil)
 	}
-	return none, cmp.Or(err, AnswerError(kerr.UnknownTopicOrPartition.Code, nil))
+	return none, cmp.Or(err, AnswerError(kerr.TopicAuthorizationFailed.Code, nil))
 }
 
 // ErrIncomplete marks the error of a listing that has reached the cluster.

@@ -17,7 +17,7 @@ import (
 // leave the field out, and the node would then do something else than the user has asked for.
 //
 // Package protocol knows which fields Kafka marks as ignorable, and its encoder refuses to lose any other. So the
-// request is translated into that package's type through each version that could have a further field, and is then
+// request is translated into that package's type through the versions that could have a further field, and is then
 // encoded in the negotiated one.
 func checkVersion(req kmsg.Request) *Error {
 	schema, negotiated := protocol.Lookup(req.Key()), req.GetVersion()
@@ -25,14 +25,21 @@ func checkVersion(req kmsg.Request) *Error {
 		return nil
 	}
 	defer req.SetVersion(negotiated)
-	for version := min(schema.Max, req.MaxVersion()); version >= schema.Min; version-- {
+	versions := []int16{min(schema.Max, req.MaxVersion()), schema.Min} // which have the added fields, and the removed ones
+	if req.Key() == protocol.KeyMetadata {
+		versions = append(versions, 10) // only versions 8 to 10 have IncludeClusterAuthorizedOperations
+	}
+	for _, version := range versions {
+		if version == negotiated {
+			continue
+		}
 		req.SetVersion(version)
 		message := protocol.NewRequest(req.Key())
 		if message.Decode(wire.NewDecoder(req.AppendTo(nil)), version) != nil {
 			continue // for example, this version forbids a null that the negotiated one allows
 		}
 		option := newerValue(message, negotiated)
-		if version != negotiated && option == "" {
+		if option == "" {
 			clearOtherForm(message, req)
 			_, err := message.Encode(nil, clamp(negotiated, schema.Min, schema.Max))
 			if lost, ok := errors.AsType[wire.LostField](err); ok {

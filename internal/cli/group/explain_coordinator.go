@@ -25,7 +25,7 @@ type home struct {
 }
 
 func (t *groupTool) homeOf(ctx context.Context, id string) (*home, error) {
-	topic, err := t.DescribeTopics(ctx, []string{offsetsTopic}).Get(offsetsTopic)
+	topic, err := t.DescribeIfVisible(ctx, offsetsTopic)
 	for _, p := range topic.Partitions {
 		if p.Partition == coordinator.PartitionFor(id, int32(len(topic.Partitions))) {
 			return &home{storage.TopicPartition{Topic: offsetsTopic, Partition: p.Partition}, p.Leader, p.Replicas}, nil
