@@ -36,6 +36,7 @@ func TestInSyncUnderAKafkaLeaderThatHasMovedItsLog(t *testing.T) {
 	tool("", "topics --create --topic idle --replica-assignment 2:1")
 	tool("record\n", "console-producer --topic idle")
 	server.Stop(t) // Kafka leads from now on, in an epoch without records
+	server = ours.Start(t)
 	target := filepath.Join(otherDir, "idle-0")
 	if _, err := os.Stat(target); err == nil {
 		target = filepath.Join(theirs.Data, "idle-0")
@@ -50,6 +51,7 @@ func TestInSyncUnderAKafkaLeaderThatHasMovedItsLog(t *testing.T) {
 		epochs, _ := os.ReadFile(filepath.Join(target, "leader-epoch-checkpoint"))
 		return string(epochs) == "0\n1\n0 0\n"
 	})
+	server.Stop(t)
 	ours.Start(t)
 	if out, err := servertest.Ottla(t, "ready", "--in-sync", "--wait", "1m", ours.Properties); err != nil {
 		t.Errorf("the follower does not pass its probe: %v\n%s", err, out)
