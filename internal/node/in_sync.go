@@ -171,9 +171,8 @@ func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[sto
 			tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
 			f := followed{leadership{TopicPartition: tp, Epoch: p.LeaderEpoch}, t.ID}
 			behind, isOffline := n.lagOf(f)
-			isLagging := !isOffline && (behind.toTarget != 0 || !isInISR)
-			n.catchUp.awaited[key] = isLagging
-			if !isLagging {
+			n.catchUp.awaited[key] = behind.toTarget != 0 || !isInISR
+			if isOffline || !n.catchUp.awaited[key] {
 				continue
 			}
 			if behind.target < 0 {
