@@ -227,8 +227,9 @@ func (l *Log) AppendAsFollower(b []byte) error {
 }
 
 // AppendMirrored is like AppendAsFollower, but for a leader, which must leave the disk's reserve as a producer does.
+// The leader's own epoch may begin in a gap before the batches.
 func (l *Log) AppendMirrored(b []byte) error {
-	return l.appendAsFollower(b, nil, space.Produced, false /* deferFlush */)
+	return l.appendAsFollower(b, l.epochs.Between(l.EndOffset(), math.MaxInt64), space.Produced, false /* deferFlush */)
 }
 
 // AppendUnflushed is like AppendAsFollower, but never flushes the records. The caller must flush if NeedsFlush
@@ -255,7 +256,7 @@ func (l *Log) appendAsFollower(b []byte, sourceEpochs []checkpoint.EpochStart, p
 	if err := l.admit(b, priority); err != nil {
 		return err
 	}
-	if lastGapEnd > l.views.published.end {
+	if len(sourceEpochs) > 0 && lastGapEnd > l.views.published.end {
 		if err := l.adoptEpochs(b, sourceEpochs); err != nil {
 			return err
 		}

@@ -58,10 +58,8 @@ func (l *Log) SealForRepair(s SegmentView) error {
 		}
 		s.Segment.Scanned = true // its timestamps are incomplete until it is replaced
 	}
-	if err := l.epochs.Flush(); err != nil { // as in maybeRoll
-		return l.failOnError(err)
-	}
-	return l.failOnError(l.roll(l.views.published.end, l.env.Now().UnixMilli(), l.cfg.Load()))
+	err := l.epochs.Flush() // as in maybeRoll
+	return l.failOnError(errors.Join(err, l.roll(l.views.published.end, l.env.Now().UnixMilli(), l.cfg.Load())))
 }
 
 // ProducersAt returns an encoded snapshot of the producer state at the base offset of a segment.

@@ -10,7 +10,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
@@ -74,5 +77,46 @@ func TestAppendDuringEpochFlush(t *testing.T) {
 		if got, err := os.ReadFile(filepath.Join(dir, layout.LeaderEpochFile)); string(got) != want {
 			t.Errorf("the checkpoint is %q (%v), want %q", got, err, want)
 		}
+	}
+}
+
+// After a failover, every idle partition may be due to roll. Neither that nor a copy from Kafka waits for the file.
+func TestAppendsWriteTheEpochsOnlyIfRecoveryNeedsThem(t *testing.T) {
+	node := sim.NewWorld(1, sim.Options{}).NewNode("n")
+	batch := record.Batch(someBatch(t, []byte("value")))
+	if err := node.FS().MkdirAll("/t-0", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	l, err := storage.OpenLog(node, storage.LogOptions{Dir: "/t-0", Config: storage.LogConfig{
+		SegmentBytes: 3 * len(batch), SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, FlushMessages: math.MaxInt64,
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		why     string
+		offset  int64
+		epoch   int32
+		source  []checkpoint.EpochStart
+		isFirst bool // of a new leader
+		want    string
+	}{
+		{why: "no gap", source: []checkpoint.EpochStart{{}}},
+		{why: "a gap without starts", offset: 5, epoch: 1},
+		{why: "a gap with starts", offset: 9, epoch: 2, source: []checkpoint.EpochStart{{Epoch: 2, Start: 7}}, want: "0\n3\n0 0\n1 5\n2 7\n"},
+		{why: "a new leader rolls", offset: 10, epoch: 3, isFirst: true, want: "0\n3\n0 0\n1 5\n2 7\n"},
+	} {
+		if step.isFirst {
+			err = l.AssignEpochStart(step.epoch, step.offset)
+		}
+		batch.SetBaseOffset(step.offset)
+		batch.SetLeaderEpoch(step.epoch)
+		err = errors.Join(err, l.AppendUnflushed(batch, step.source...))
+		if file, _ := node.Disk().ReadFile("/t-0/" + layout.LeaderEpochFile); err != nil || string(file) != step.want {
+			t.Errorf("%s: the file has %q, want %q; error %v", step.why, file, step.want, err)
+		}
+	}
+	if n := len(l.Segments()); n != 2 {
+		t.Errorf("inconclusive: the log has %d segments", n)
 	}
 }

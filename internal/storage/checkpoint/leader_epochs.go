@@ -141,10 +141,9 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 	return true
 }
 
-// AssignBatch adds the epoch of a batch that follows the offset gapStart, if that epoch is new. If the batch starts
-// above gapStart, compaction may have removed the first batches of its epoch, or whole epochs before it. The batches
-// no longer show where those began, so their starts are taken from known, in which epochs ascend. The caller
-// holds the lock of the partition's log.
+// AssignBatch adds the epoch of a batch, if it is new. If the batch starts above gapStart, where the one before it ends,
+// compaction may have removed the first batches of its epoch, or whole epochs. Their starts are then taken from known,
+// in which epochs ascend. The caller holds the lock of the partition's log.
 func (c *LeaderEpochs) AssignBatch(batch EpochStart, gapStart int64, known []EpochStart) {
 	latest := c.LatestLocked()
 	if batch.Epoch <= latest {
