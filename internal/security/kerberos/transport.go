@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
@@ -43,7 +44,7 @@ func (c *Config) ask(ctx context.Context, realm string, req request) ([]byte, er
 			failures = errors.Join(failures, err)
 		}
 	}
-	return nil, fmt.Errorf("%w for realm %s: %q", ErrUnreachable, realm, failures)
+	return nil, fmt.Errorf("%w for realm %s: %s", ErrUnreachable, realm, strings.ReplaceAll(fmt.Sprint(failures), "\n", "; "))
 }
 
 // networks applies udp_preference_limit.
