@@ -24,6 +24,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -190,12 +191,19 @@ func outcome(t *testing.T, addr string, send []byte) string {
 	version := int16(binary.BigEndian.Uint16(append(slices.Clone(send), make([]byte, 8)...)[6:]))
 	key := int16(binary.BigEndian.Uint16(append(slices.Clone(send), make([]byte, 8)...)[4:]))
 	var b strings.Builder
+	// Unlike Kafka, Ottla must close the connection after REBOOTSTRAP_REQUIRED. It may or may not answer the last request first.
+	mustClose := func() bool {
+		return *kafka == "" && strings.Contains(b.String(), fmt.Sprint(" error ", kerr.RebootstrapRequired.Code, " "))
+	}
 	for {
 		var size [4]byte
 		if _, err := io.ReadFull(c, size[:]); err != nil {
 			var timeout net.Error
 			if errors.As(err, &timeout) && timeout.Timeout() {
 				t.Fatal("neither an answer nor the end")
+			}
+			if mustClose() {
+				return b.String() + "goes on\n"
 			}
 			return b.String() + "closed\n"
 		}
@@ -204,6 +212,9 @@ func outcome(t *testing.T, addr string, send []byte) string {
 			t.Fatal(err)
 		}
 		if binary.BigEndian.Uint32(answer) == 777 {
+			if mustClose() {
+				continue
+			}
 			return b.String() + "goes on\n"
 		}
 		b.WriteString(answerText(t, key, version, answer))
