@@ -31,6 +31,9 @@ func TestAllHistories(t *testing.T) {
 		if b.cleaner != 0 && b.streamer != 0 {
 			t.Fatal("a bound with a cleaner has no stream")
 		}
+		if b.cleaner != 0 && b.crashes != 0 && testing.Short() {
+			t.Skip("its crashes take minutes under the race detector, and all run on one goroutine")
+		}
 		all := []int32{1, 2, 3}
 		s := &stepper{bound: b}
 		s.latest = newVersion(nil, onepartition.New(brokers, all[:b.replicas], all[:b.isr], int(b.minISR)))
