@@ -143,7 +143,7 @@ func clusterFromMetadata(ctx context.Context, node kmsg.Requestor) (*kmsg.Descri
 	if resp.ClusterID != nil {
 		cluster.ClusterID = *resp.ClusterID
 	}
-	for _, b := range resp.Brokers {
+	for _, b := range ServingBrokers(resp) {
 		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
 	return cluster, nil
@@ -154,11 +154,8 @@ func clusterFromMetadata(ctx context.Context, node kmsg.Requestor) (*kmsg.Descri
 func (a *Client) learnAddresses(resp kmsg.Response) {
 	addresses := map[int32]string{}
 	if metadata, ok := resp.(*kmsg.MetadataResponse); ok {
-		for _, b := range metadata.Brokers {
+		for _, b := range ServingBrokers(metadata) {
 			addresses[b.NodeID] = joinAddress(b.Host, b.Port)
-		}
-		if ListsFencedBrokers(metadata) {
-			clear(addresses)
 		}
 	} else if cluster, ok := resp.(*kmsg.DescribeClusterResponse); ok && a.Controllers {
 		for _, n := range cluster.Brokers {

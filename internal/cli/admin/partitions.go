@@ -29,10 +29,16 @@ func (a *Client) metadata(ctx context.Context, call string, names []string) (*km
 		return nil, err
 	}
 	resp := answer.(*kmsg.MetadataResponse)
-	if ListsFencedBrokers(resp) {
-		resp.Brokers = nil
-	}
+	resp.Brokers = ServingBrokers(resp)
 	return resp, nil
+}
+
+// ServingBrokers returns the brokers of a response that are not fenced.
+func ServingBrokers(resp *kmsg.MetadataResponse) []kmsg.MetadataResponseBroker {
+	if ListsFencedBrokers(resp) {
+		return nil
+	}
+	return resp.Brokers
 }
 
 // ListsFencedBrokers reports whether the brokers of a response are all fenced. Ottla then lists them
@@ -41,7 +47,8 @@ func ListsFencedBrokers(resp *kmsg.MetadataResponse) bool {
 	hasLeader := func(t kmsg.MetadataResponseTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader >= 0 })
 	}
-	return resp.Version > 0 && resp.ControllerID < 0 && !slices.ContainsFunc(resp.Topics, hasLeader)
+	const sinceKafka4 = 13 // under ZooKeeper, serving brokers can lack a controller
+	return resp.Version >= sinceKafka4 && resp.ControllerID < 0 && !slices.ContainsFunc(resp.Topics, hasLeader)
 }
 
 // DescribeTopics returns the metadata of the named topics, or an error for each that is missing or forbidden.

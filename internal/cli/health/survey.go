@@ -190,7 +190,7 @@ func (s *Survey) addAdvertised(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
-	for _, b := range resp.Brokers {
+	for _, b := range admin.ServingBrokers(resp) {
 		v.brokers = slices.DeleteFunc(v.brokers, func(listed kmsg.DescribeClusterResponseBroker) bool { return listed.NodeID == b.NodeID })
 		v.brokers = append(v.brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}

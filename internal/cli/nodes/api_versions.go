@@ -53,7 +53,7 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 		return fmt.Errorf("cannot fetch metadata from %s; check --bootstrap-server", strings.Join(a.Seeds, ", "))
 	}
 	var brokers []kmsg.DescribeClusterResponseBroker
-	for _, b := range answer.(*kmsg.MetadataResponse).Brokers {
+	for _, b := range admin.ServingBrokers(answer.(*kmsg.MetadataResponse)) {
 		brokers = append(brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
 	slices.SortFunc(brokers, func(x, y kmsg.DescribeClusterResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })
