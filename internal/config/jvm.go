@@ -17,16 +17,36 @@ var jvmVariables = []string{
 // Kafka's JVM would take it.
 func SystemProperty(name string) (value string, ok bool) {
 	for _, variable := range jvmVariables {
-		for option := range strings.FieldsSeq(os.Getenv(variable)) {
-			if strings.Contains(variable, "JAVA_") { // the JVM removes quotes, and Kafka's scripts do not
-				option = strings.NewReplacer(`"`, "", "'", "").Replace(option)
-			}
+		options := strings.Fields(os.Getenv(variable))
+		if strings.Contains(variable, "JAVA_") { // the JVM knows quotes, and Kafka's scripts do not
+			options = splitQuoted(os.Getenv(variable))
+		}
+		for _, option := range options {
 			if v, found := strings.CutPrefix(option, "-D"+name+"="); found {
 				value, ok = v, true
 			}
 		}
 	}
 	return value, ok
+}
+
+// splitQuoted splits options at the blanks outside quotes, and removes the quotes.
+func splitQuoted(text string) (options []string) {
+	var option []rune
+	var quote rune // the open one
+	for _, r := range text {
+		switch {
+		case quote != 0 && r == quote:
+			quote = 0
+		case quote == 0 && (r == '"' || r == '\''):
+			quote = r
+		case quote == 0 && r <= ' ':
+			options, option = append(options, string(option)), nil
+		default:
+			option = append(option, r)
+		}
+	}
+	return append(options, string(option))
 }
 
 // tlsRestrictions are the system properties that narrow what Java's TLS accepts, with what to do

@@ -3,6 +3,7 @@
 package security
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -59,6 +60,10 @@ func TestKerberosSetUps(t *testing.T) {
 		{"address", "MAIN", serviceAddress, "", alice, "alice.MAIN"},
 		{"alias", "MAIN", "bootstrap.example.test", "", alice + "\nclient.dns.lookup=resolve_canonical_bootstrap_servers_only", "alice.MAIN"},
 		{"huge UDP limit", "MAIN", serviceHost, "udp_preference_limit = 1000000", alice, "alice.MAIN"},
+		{"RC4 permitted first", "MAIN", serviceHost, "permitted_enctypes = rc4-hmac aes256-cts aes128-cts", alice, "alice.MAIN"},
+		{"RC4 requested first", "MAIN", serviceHost, "default_tgs_enctypes = rc4-hmac aes256-cts aes128-cts", alice, "alice.MAIN"},
+		{"capital unit", "MAIN", serviceHost, "ticket_lifetime = 24H", alice, "alice.MAIN"},
+		{"decimal options", "MAIN", serviceHost, "kdc_default_options = 16", alice, "alice.MAIN"},
 		{"ticket with addresses", "MAIN", serviceHost, "noaddresses = false\nextra_addresses = 127.0.0.1", alice, "alice.MAIN"},
 		{"only SHA-2", "MODERN", serviceHost, "[domain_realm]\nexample.test = MODERN", r.login("mo", "mo@MODERN"), "mo.MODERN"},
 		{"only AES-128", "MAIN", serviceHost, "", r.login("small", "small@MAIN"), "small.MAIN"},
@@ -94,6 +99,14 @@ func TestKerberosSetUps(t *testing.T) {
 		alias := &node{addr: strings.Replace(ottla.addr, "kafka1", "bootstrap", 1)}
 		contains(t, "an alias", alias.toolsUser(t, kerberosClient, alice), "kafka/bootstrap.example.test@MAIN")
 	})
+	t.Run("a full name needs no DNS", func(t *testing.T) {
+		defer func(resolver *net.Resolver) { net.DefaultResolver = resolver }(net.DefaultResolver)
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+			t.Error("DNS was asked")
+			return nil, errors.ErrUnsupported
+		}}
+		serviceTicket(t, r, "unlisted.example.test")
+	})
 	for name, server := range servers["MAIN"] {
 		t.Run("one microsecond on "+name, func(t *testing.T) {
 			first, second := twinRequests(t, r)
@@ -112,14 +125,20 @@ func (n *node) toolsUser(t *testing.T, properties ...string) string {
 	return out
 }
 
-// twinRequests returns the first messages of two clients of alice whose authenticators have the same time.
-func twinRequests(t *testing.T, r *realms) (first, second []byte) {
+// serviceTicket returns a ticket of alice.
+func serviceTicket(t *testing.T, r *realms, host string) kerberos.Ticket {
 	conf, err := kerberos.LoadConfig()
 	check(t, err)
 	tgt, err := kerberos.ReadCache(r.dir + "cache")
 	check(t, err)
-	ticket, err := conf.ServiceTicket(t.Context(), tgt, "kafka", serviceHost)
+	ticket, err := conf.ServiceTicket(t.Context(), tgt, "kafka", host)
 	check(t, err)
+	return ticket
+}
+
+// twinRequests returns the first messages of two clients of alice whose authenticators have the same time.
+func twinRequests(t *testing.T, r *realms) (first, second []byte) {
+	ticket := serviceTicket(t, r, serviceHost)
 	token, err := spnego.NewKRB5TokenAPREQ(&client.Client{Credentials: ticket.Owner}, ticket.Ticket, ticket.Key, []int{gssapi.ContextFlagInteg}, nil)
 	check(t, err)
 	first, err = token.Marshal()

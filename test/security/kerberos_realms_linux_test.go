@@ -62,6 +62,8 @@ for realm in MAIN NEAR FAR MODERN; do kdb5_util -r $realm create -s -P $P; done
 trust FAR NEAR; trust NEAR MAIN
 account MAIN kafka/kafka1.example.test service
 account MODERN kafka/kafka1.example.test modern-service
+account MAIN kafka/unlisted.example.test unlisted
+kadmin.local -r MAIN setstr kafka/kafka1.example.test session_enctypes aes256-sha1,aes128-sha1,rc4-hmac
 account MAIN alice alice; account NEAR nick nick; account FAR fay fay; account MODERN mo mo
 account MAIN small both; printf 'rkt both.keytab\ndelent 1\nwkt small.keytab\n' | ktutil
 account MAIN rotated old; kadmin.local -r MAIN ktadd -k new.keytab rotated@MAIN

@@ -2,11 +2,13 @@ package kerberos
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jcmturner/gokrb5/v8/keytab"
+	"github.com/jcmturner/gokrb5/v8/krberror"
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -36,6 +38,12 @@ func LoadKeytab(path string) (*keytab.Keytab, error) {
 		keys.Entries[i].Timestamp = time.Unix(int64(rank), 0)
 	}
 	return keys, nil
+}
+
+// IsWrongKey reports whether an error says that no key of a keytab decrypts a message.
+func IsWrongKey(err error) bool {
+	cause, ok := errors.AsType[krberror.Krberror](err)
+	return ok && cause.RootCause == krberror.DecryptingError
 }
 
 // Ciphers returns the encryption types of a principal's keys. An empty realm stands for any.

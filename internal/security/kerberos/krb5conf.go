@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	krb5config "github.com/jcmturner/gokrb5/v8/config"
-	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 
 	"github.com/ottla-io/ottla/internal/config"
 )
@@ -31,9 +30,6 @@ var (
 	krb5Switches = []string{"allow_weak_crypto", "canonicalize", "dns_lookup_kdc", "forwardable", "noaddresses", "proxiable"}
 	truthValue   = regexp.MustCompile(`^(true|false|yes|no|[tfyn01])$`)
 )
-
-// defaultCiphers are Java's, and RC4 for the keytabs of old accounts. The library's lack SHA-2.
-const defaultCiphers = "aes256-cts-hmac-sha1-96 aes128-cts-hmac-sha1-96 aes256-cts-hmac-sha384-192 aes128-cts-hmac-sha256-128 arcfour-hmac-md5"
 
 // maxUDPPreference is the highest udp_preference_limit that counts.
 const maxUDPPreference = 32700
@@ -177,24 +173,38 @@ func (c *krb5Conf) addDefault(key, value string) {
 		if !truthValue.MatchString(value) {
 			return
 		}
-	case strings.HasSuffix(key, "_enctypes"):
+	case key == "permitted_enctypes":
 		value = strings.ReplaceAll(value, ",", " ")
-	}
-	if key == "permitted_enctypes" {
 		c.permittedCiphers = cmp.Or(c.permittedCiphers, value)
+	case strings.HasSuffix(key, "_enctypes"):
+		value = requestedCiphers(value)
+	case strings.HasSuffix(key, "_lifetime"), key == "clockskew":
+		value = strings.ToLower(value) // 24H
+	case key == "kdc_default_options":
+		value = kdcOptions(value)
 	}
 	if slices.Contains(krb5Defaults, key) {
 		c.defaults = append(c.defaults, key+" = "+value)
 	}
 }
 
+// kdcOptions reads a decimal number, or a hexadecimal one after 0x, and returns the eight digits that the
+// library takes. As in Java, only three options count.
+func kdcOptions(value string) string {
+	const forwardable, proxiable, renewableOK = 0x40000000, 0x10000000, 0x10
+	base := 10
+	digits, isHex := strings.CutPrefix(strings.ToLower(value), "0x")
+	if isHex {
+		base = 16
+	}
+	options, _ := strconv.ParseUint(digits, base, 64) // a value that is no number has no options
+	return fmt.Sprintf("%08x", options&(forwardable|proxiable|renewableOK))
+}
+
 // text returns one file for the library, in which the last value of a key counts. As in Java, a
 // realm without a kdc line is looked up in DNS by default.
 func (c *krb5Conf) text() string {
-	ciphers := c.permittedCiphers
-	if !slices.ContainsFunc(strings.Fields(ciphers), func(name string) bool { return etypeID.EtypeSupported(name) != 0 }) {
-		ciphers = defaultCiphers // also for MIT's names of whole families, such as aes
-	}
+	ciphers := requestedCiphers(c.permittedCiphers)
 	defaults := []string{"default_tkt_enctypes = " + ciphers, "default_tgs_enctypes = " + ciphers, "dns_lookup_kdc = true", "[libdefaults]"}
 	lines := slices.Concat(c.defaults, defaults, c.domains, []string{"", "[domain_realm]"})
 	slices.Reverse(lines)

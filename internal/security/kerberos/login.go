@@ -35,7 +35,7 @@ const maxHops = 10
 func ReadCache(path string) (Ticket, error) {
 	cache, err := credentials.LoadCCache(path)
 	if err != nil {
-		return Ticket{}, err
+		return Ticket{}, fmt.Errorf("read the ticket cache, which kinit creates: %w", err)
 	}
 	entry, ok := cache.GetEntry(ticketGrantingService(cache.DefaultPrincipal.Realm))
 	if !ok {
@@ -86,7 +86,7 @@ func (a *Account) LogIn(ctx context.Context) (Ticket, error) {
 			return t, nil
 		case refusal.ErrorCode == errorcode.KDC_ERR_WRONG_REALM && refusal.CRealm != "":
 			realm = refusal.CRealm
-		case refusal.ErrorCode == errorcode.KDC_ERR_PREAUTH_FAILED:
+		case refusal.ErrorCode == errorcode.KDC_ERR_PREAUTH_FAILED, IsWrongKey(err):
 			return t, fmt.Errorf("the KDC does not take the newest key of %s; compare klist -k with the KDC's key version: %w", a, err)
 		default:
 			return t, fmt.Errorf("log in as %s: %w", a, err)

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-const lookupTimeout = 5 * time.Second
+// lookupTimeout is well below the time after which a tool takes a node for unreachable.
+const lookupTimeout = 2 * time.Second
 
 // serviceHost returns the host of a service's principal, as Java finds it. An address becomes its name.
 // A short name such as kafka1 becomes kafka1.example.test if that is the name of its address. Any
@@ -45,6 +46,8 @@ func Addresses(ctx context.Context, host string) []netip.Addr {
 
 // NameOf returns the name of an address if that name resolves back to it, and otherwise the address.
 func NameOf(ctx context.Context, address netip.Addr) string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
 	names, _ := net.DefaultResolver.LookupAddr(ctx, address.String()) // many addresses have none
 	if len(names) == 0 || !slices.Contains(Addresses(ctx, names[0]), address.Unmap()) {
 		return address.String()

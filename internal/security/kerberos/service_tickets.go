@@ -1,7 +1,6 @@
 package kerberos
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,25 +28,41 @@ func (t Ticket) grantsIn() string {
 	return ""
 }
 
-// ServiceTicket gets a ticket for a service on a host. It tries the name that Java would use, and then
-// the host as it was given.
+// ServiceTicket gets a ticket for a service on a host. Java always asks DNS for the host's full name.
+// Here that comes second, so that a reverse zone which does not respond delays no login that can work without it.
 func (c *Config) ServiceTicket(ctx context.Context, tgt Ticket, service, host string) (Ticket, error) {
-	var first error
-	for _, name := range slices.Compact([]string{c.serviceHost(ctx, host), host}) {
-		principal := types.PrincipalName{NameType: nametype.KRB_NT_SRV_HST, NameString: []string{service, name}}
-		for _, realm := range c.realmsOf(name, tgt.Owner.Domain()) {
-			t, err := c.ticketIn(ctx, tgt, principal, realm)
-			if err == nil {
-				return t, nil
-			}
-			err = fmt.Errorf("get a ticket for %s/%s@%s: %w", service, name, realm, err)
-			if !hasCode(err, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN) {
-				return t, errors.Join(first, err)
-			}
-			first = cmp.Or(first, err)
+	t, err := c.ticketForHost(ctx, tgt, service, host)
+	if err == nil {
+		return t, nil
+	}
+	full := c.serviceHost(ctx, host)
+	switch {
+	case full == host && hasCode(err, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN) && !c.keepsHostNames:
+		return t, fmt.Errorf("%w; DNS gives no full name for %s, so use the host name that the service's principal has", err, host)
+	case full == host:
+		return t, err
+	}
+	t, fullErr := c.ticketForHost(ctx, tgt, service, full)
+	if fullErr != nil {
+		return t, errors.Join(fullErr, err)
+	}
+	return t, nil
+}
+
+// ticketForHost tries each realm that may have a host's services.
+func (c *Config) ticketForHost(ctx context.Context, tgt Ticket, service, host string) (_ Ticket, failures error) {
+	principal := types.PrincipalName{NameType: nametype.KRB_NT_SRV_HST, NameString: []string{service, host}}
+	for _, realm := range c.realmsOf(host, tgt.Owner.Domain()) {
+		t, err := c.ticketIn(ctx, tgt, principal, realm)
+		if err == nil {
+			return t, nil
+		}
+		failures = errors.Join(failures, fmt.Errorf("get a ticket for %s/%s@%s: %w", service, host, realm, err))
+		if !hasCode(err, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN) {
+			break
 		}
 	}
-	return Ticket{}, first
+	return Ticket{}, failures
 }
 
 // ticketIn asks a realm for a ticket, and follows its referrals to other realms.

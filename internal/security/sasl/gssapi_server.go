@@ -51,10 +51,6 @@ func isWeak(cipher int32) bool {
 	return cipher == etypeID.RC4_HMAC || cipher == etypeID.DES3_CBC_SHA1_KD
 }
 
-func isAES(cipher int32) bool {
-	return cipher >= etypeID.AES128_CTS_HMAC_SHA1_96 && cipher <= etypeID.AES256_CTS_HMAC_SHA384_192
-}
-
 // replays serves all listeners, because one ticket is good for each of them.
 var replays kerberos.Replays
 
@@ -80,7 +76,7 @@ func gssapiServer(o Options, options map[string]string) (Server, error) {
 	}
 	name, realm, _ := strings.Cut(options["principal"], "@")
 	ciphers := kerberos.Ciphers(keys, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name), realm)
-	if name != "*" && !slices.ContainsFunc(ciphers, isAES) {
+	if name != "*" && !slices.ContainsFunc(ciphers, kerberos.IsAES) {
 		o.Log.Warn("The keytab has no AES key of the service, so Kerberos logins may fail; Ottla cannot use RC4 or 3DES session keys",
 			"principal", options["principal"], "keytab", options["keyTab"])
 	}
@@ -181,6 +177,9 @@ func (x *gssapiExchange) verify(req *messages.APReq, keys *keytab.Keytab) error 
 	switch {
 	case refusal.ErrorCode == errorcode.KRB_AP_ERR_TKT_NYV:
 		return fmt.Errorf("%w: %w", ErrTransient, err)
+	case kerberos.IsWrongKey(err):
+		return fmt.Errorf("no key in %s decrypts the ticket, which has the key version %d; compare that with klist -k, "+
+			"and have a client with an older ticket run kinit", x.options["keyTab"], req.Ticket.EncPart.KVNO)
 	case !ok:
 		return cmp.Or(err, errors.New("the ticket is not valid"))
 	}

@@ -182,13 +182,16 @@ func LoginModules(key, inline string, sections ...string) ([]jaas.Module, error)
 // Kafka, a list of allowed modules replaces that of the disallowed ones.
 func checkModuleAllowed(class string) error {
 	const allowed, disallowed = "org.apache.kafka.allowed.login.modules", "org.apache.kafka.disallowed.login.modules"
+	isIn := func(list string) bool {
+		return slices.ContainsFunc(strings.Split(list, ","), func(item string) bool { return config.Trim(item) == class })
+	}
 	if list, isSet := config.SystemProperty(allowed); isSet {
-		if !slices.Contains(strings.Split(list, ","), class) {
+		if !isIn(list) {
 			return fmt.Errorf("a login module of the JAAS configuration is not in the JVM option -D%s; add it there", allowed)
 		}
 		return nil
 	}
-	if list, _ := config.SystemProperty(disallowed); slices.Contains(strings.Split(list, ","), class) {
+	if list, _ := config.SystemProperty(disallowed); isIn(list) {
 		return fmt.Errorf("login module %s is in the JVM option -D%s; remove it there", class, disallowed)
 	}
 	return nil

@@ -145,4 +145,11 @@ func TestJVMOptionsRestrictLoginModules(t *testing.T) {
 			t.Errorf("with %q: got %v", options, err)
 		}
 	}
+	t.Setenv("KAFKA_OPTS", "")
+	for _, options := range []string{disallowed + `"a.B, a.Module" -Xmx1g`, `'` + disallowed[1:] + `a.B , a.Module'`} {
+		t.Setenv("JAVA_TOOL_OPTIONS", options)
+		if _, err := LoginModules("sasl.jaas.config", "a.Module required;"); err == nil {
+			t.Errorf("with %s, the module is allowed", options)
+		}
+	}
 }
