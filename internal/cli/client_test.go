@@ -92,6 +92,17 @@ func TestTheFileOfAVariableStaysWithItsClusterAndNamesNoGroup(t *testing.T) {
 	expectResult(t, "ottla groups --list", 0, `\nbilling `)
 }
 
+func TestACommandThatConnectsToNothingIgnoresTheVariables(t *testing.T) {
+	t.Setenv(admin.ConfigVariable, settingsFile(t, "bootstrap.servers="+otherCluster))
+	for _, args := range []string{
+		"topics --version", "consumer-groups --validate-regex a", "features version-mapping", "features feature-dependencies --feature group.version=1",
+	} {
+		expectResult(t, "ottla "+args, 0, ``)
+	}
+	expectResult(t, "ottla metadata-quorum recover", 1, `^Usage`)
+	expectResult(t, "ottla features describe", 1, `settings in OTTLA_COMMAND_CONFIG are for`)
+}
+
 func TestAConsumerDoesNotSkipRecordsForADeletedOffset(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Topic("t", 1))

@@ -44,7 +44,7 @@ func TakesVariable(cmd *cobra.Command, flag string) bool {
 // a command line that names both the address and the settings can send a login elsewhere, as with Kafka's tools.
 func ApplyVariables(s *command.Streams, cmd *cobra.Command) error {
 	address, file := os.Getenv(BootstrapVariable), os.Getenv(ConfigVariable)
-	if s.AsKafka || cmd.Flag("bootstrap-server") == nil || command.Given(cmd, "snapshot") {
+	if s.AsKafka || cmd.Flag("bootstrap-server") == nil || isOffline(cmd) {
 		return nil
 	}
 	if !TakesVariable(cmd, "bootstrap-server") && !command.Given(cmd, "bootstrap-server") {
@@ -79,6 +79,12 @@ func ApplyVariables(s *command.Streams, cmd *cobra.Command) error {
 	}
 	setFromVariable(cmd, "command-config", file)
 	return nil
+}
+
+// isOffline reports whether a command line connects to nothing, although its command has --bootstrap-server.
+func isOffline(cmd *cobra.Command) bool {
+	return slices.Contains([]string{"recover", "version-mapping", "feature-dependencies"}, cmd.Name()) ||
+		len(command.GivenOf(cmd, "snapshot", "version", "validate-regex", "to-kafka")) > 0
 }
 
 // identityKeys make a client take the place of an application: it would move the offsets of its group, or fence one of
