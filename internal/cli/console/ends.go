@@ -266,6 +266,7 @@ func (e *ends) skipGaps(ctx context.Context) {
 	for tp, offset := range committed {
 		e.advance(tp, offset)
 	}
+	e.failDeleted(ctx)
 	isOverdue := e.stalled >= e.client.Stretch(e.client.ShortWait())
 	probes := admin.Singly(ctx, e.client.Leaders(), admin.SortedPartitions(e.next), func(n admin.Node, tp storage.TopicPartition) (probe, error) {
 		known := e.probed[tp].hasRecord && e.probed[tp].offset == e.next[tp]
@@ -285,6 +286,21 @@ func (e *ends) skipGaps(ctx context.Context) {
 	}
 }
 
+// failDeleted fails the partitions whose next record has been deleted. The consumer would skip it in silence, and no
+// probe shows that while the consumer is busy or waits for its group.
+func (e *ends) failDeleted(ctx context.Context) {
+	for tp, first := range e.client.ListOffsets(ctx, admin.SortedPartitions(e.next), admin.OffsetTimes["earliest"]) {
+		if first.Err == nil && first.Value > e.next[tp] { // the probes report a leader that fails
+			e.failed.Set(tp, 0, deletedError(e.next[tp]))
+			delete(e.next, tp)
+		}
+	}
+}
+
+func deletedError(offset int64) error {
+	return fmt.Errorf("offset %d was deleted or truncated before it was read", offset)
+}
+
 // probe is an offset below which a partition has nothing more for this consumer.
 type probe struct {
 	offset    int64
@@ -298,7 +314,7 @@ func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.Top
 		p, isThrottled, err := e.fetch(ctx, leader, tp, at, isolation)
 		switch {
 		case errors.Is(err, kerr.OffsetOutOfRange):
-			return probe{}, fmt.Errorf("offset %d was deleted or truncated before it was read", at)
+			return probe{}, deletedError(at)
 		case err != nil, p == nil:
 			return probe{offset: at}, err
 		case len(p.RecordBatches) == 0 && isolation == 1: // the batch after the gap may be in an open transaction
