@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // links holds a client's connections, and what they have shown about the network between the tool and the cluster.
@@ -33,7 +34,8 @@ type link struct {
 	all    *links // whose mutex guards the times
 
 	heard      time.Time // when the node last sent a byte, or when its throttle ends
-	loginBegan time.Time // zero unless a new connection is between its first byte and its first request
+	firstByte  time.Time // of a new connection; zero once that has brought a whole response
+	loginBegan time.Time // that time, while the connection is between its first response and its first request
 }
 
 // linkContextKey passes a request's link to the dialer.
@@ -100,9 +102,20 @@ func (l *link) noteRead(bytes int, connected time.Time) {
 	if connected.IsZero() {
 		return
 	}
-	l.loginBegan = now
+	l.firstByte = now
 	if took := now.Sub(connected); l.all.roundTrip == 0 || took < l.all.roundTrip {
 		l.all.roundTrip = took
+	}
+}
+
+// OnBrokerRead implements kgo.HookBrokerRead. Only a response shows that a node has begun a login, because a proxy
+// completes the TLS handshake for a frozen node too.
+func (l *link) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	l.all.mu.Lock()
+	defer l.all.mu.Unlock()
+	if err == nil && key == kmsg.ApiVersions.Int16() && !l.firstByte.IsZero() {
+		l.loginBegan = l.firstByte
+		l.firstByte = time.Time{}
 	}
 }
 
