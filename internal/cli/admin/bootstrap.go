@@ -247,7 +247,7 @@ func (a *Client) noteCluster(address, id string, rights int32) {
 	defer a.mu.Unlock()
 	if id != "" {
 		a.clusters[id] = address
-		a.actsAsBroker = rights&(1<<kmsg.ACLOperationClusterAction) != 0
+		a.actsAsBroker = a.actsAsBroker || rights&(1<<kmsg.ACLOperationClusterAction) != 0
 	}
 }
 

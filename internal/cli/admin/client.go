@@ -37,6 +37,7 @@ type Client struct {
 	addresses    map[int32]string                            // of the nodes, from the latest response that lists them
 	served       map[string][]kmsg.ApiVersionsResponseApiKey // the APIs of the controller at an address
 	clusters     map[string]string                           // for each cluster id that was seen, an address that has it
+	asksRights   bool                                        // see AskForRights
 	actsAsBroker bool                                        // the user has ClusterAction, as all have without an authorizer
 	coordinators map[coordinatorKey]Node
 	outages      map[string]*nodeOutage

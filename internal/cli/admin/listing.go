@@ -84,6 +84,23 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 	return sorted, err
 }
 
+// learnRights prepares hasBrokerRights. If the client has no home yet, that costs no further request.
+func (a *Client) learnRights(ctx context.Context) error {
+	a.mu.Lock()
+	isLate := a.home != "" && !a.asksRights
+	a.mu.Unlock()
+	a.AskForRights()
+	home, err := a.Connect(ctx)
+	if err != nil || !isLate {
+		return err
+	}
+	cluster, err := a.DescribeCluster(ctx, WithoutFenced)
+	if err == nil {
+		a.noteCluster(home, cluster.ClusterID, cluster.ClusterAuthorizedOperations)
+	}
+	return err
+}
+
 // hasBrokerRights reports whether the user has ClusterAction, and so is very likely allowed to describe anything.
 // A request that names a forbidden topic or group would be a denial in the audit log, and health would report it.
 func (a *Client) hasBrokerRights() bool {
@@ -95,11 +112,13 @@ func (a *Client) hasBrokerRights() bool {
 // DescribeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
 // A topic that is missing from that listing may exist, so its error is TOPIC_AUTHORIZATION_FAILED.
 func (a *Client) DescribeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
-	if _, err := a.Connect(ctx); err != nil {
-		return none, err
-	}
-	if a.hasBrokerRights() && a.settings.Is("security.protocol", "PLAINTEXT") { // so there is hardly an authorizer
-		return a.DescribeTopics(ctx, []string{name}).Get(name)
+	if a.settings.Is("security.protocol", "PLAINTEXT") {
+		if err := a.learnRights(ctx); err != nil {
+			return none, err
+		}
+		if a.hasBrokerRights() { // so there is hardly an authorizer
+			return a.DescribeTopics(ctx, []string{name}).Get(name)
+		}
 	}
 	topics, err := a.Topics(ctx)
 	if i := slices.IndexFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == name }); i >= 0 {
@@ -127,6 +146,9 @@ func (a *Client) listByBroker(ctx context.Context, collect func(Node) error) err
 // listByPartition probes a leader with invented ids, which shows that it has also become the coordinator. For a user
 // who might be denied those ids, it uses ListOffsets, which shows only that the broker leads the partitions.
 func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topic kmsg.MetadataResponseTopic, collect func(Node) error) error {
+	if err := a.learnRights(ctx); err != nil {
+		return err
+	}
 	probes := probeIDs(len(topic.Partitions))
 	route := a.Leaders()
 	route.moved = slices.Concat(route.moved, coordinatorMoved)

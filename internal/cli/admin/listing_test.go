@@ -29,3 +29,22 @@ func TestListingAtAClusterThatMapsIDsToOtherPartitions(t *testing.T) {
 		}
 	})
 }
+
+func TestTheClientAsksForRightsOnlyWhenItNeedsThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ottlatest.Start(t, ottlatest.InMemory())
+		ctx := WithDialer(t.Context(), c.DialContext)
+		a, err := New(&command.Streams{Err: io.Discard}, c.BootstrapServers(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer a.Close()
+		cluster, err := a.DescribeCluster(ctx, WithoutFenced)
+		if err != nil || cluster.ClusterAuthorizedOperations >= 0 || a.hasBrokerRights() {
+			t.Errorf("the client has asked for its rights: %+v, %v", cluster, err)
+		}
+		if _, err := a.ListGroups(ctx, nil, nil); err != nil || !a.hasBrokerRights() {
+			t.Errorf("a listing has not learned them: %v", err)
+		}
+	})
+}

@@ -85,11 +85,21 @@ func joinAddress(host string, port int32) string {
 func (a *Client) clusterRequest(fenced bool) *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = brokerEndpoints, fenced
-	req.IncludeClusterAuthorizedOperations = true
 	if a.Controllers {
 		req.EndpointType = controllerEndpoints
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	req.IncludeClusterAuthorizedOperations = a.asksRights
 	return req
+}
+
+// AskForRights makes each later DescribeCluster ask for the user's rights on the cluster. Only a command that needs them
+// calls it, because Kafka logs that question as a denial if the user may not describe the cluster.
+func (a *Client) AskForRights() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.asksRights = true
 }
 
 // Fenced says whether DescribeCluster lists the fenced brokers too. Kafka can do that since 4.0.

@@ -39,6 +39,7 @@ func (c *connection) close() { c.seed.Close() }
 
 // connect finds the brokers, and checks the rights on the cluster.
 func (c *connection) connect(ctx context.Context, toChange bool) error {
+	c.seed.AskForRights()
 	cluster, err := c.seed.DescribeCluster(ctx, admin.FencedIfKnown)
 	if err != nil {
 		return err
