@@ -117,4 +117,5 @@ func TestAConsumerDoesNotSkipRecordsForADeletedOffset(t *testing.T) {
 	expectResult(t, consumer+" --partition 0 --offset earliest", 0, "^b\nProcessed")
 	expectResult(t, consumer+" --group g --from-beginning", 0, "^b\nProcessed")
 	expectResult(t, "ottla topics --list --topic ^(?!_).*"+at, 1, "no lookahead")
+	expectResult(t, "ottla console-consumer --exit-at-end --include ^(?!_).*"+at, 1, "no lookahead")
 }

@@ -295,6 +295,9 @@ func (j *consumeJob) options() ([]kgo.Opt, error) {
 	if j.start != nil {
 		opts = append(opts, kgo.ConsumeStartOffset(j.offset))
 	}
+	if _, err := admin.TopicPattern(j.include); err != nil {
+		return nil, err
+	}
 	switch {
 	case j.exitsAtEnd && !j.inGroup(): // ends.assignment names the partitions
 		opts = append(opts, kgo.KeepControlRecords())
@@ -303,9 +306,6 @@ func (j *consumeJob) options() ([]kgo.Opt, error) {
 	case j.topic != "":
 		opts = append(opts, kgo.ConsumeTopics(j.topic))
 	default:
-		if _, err := admin.TopicPattern(j.include); err != nil {
-			return nil, err
-		}
 		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(`^(?:`+j.include+`)$`))
 	}
 	if j.inGroup() {
