@@ -191,7 +191,11 @@ func (c *krb5Conf) addDefault(key, value string) {
 // kdcOptions reads a decimal number, or a hexadecimal one after 0x, and returns the eight digits that the
 // library takes. As in Java, only three options count.
 func kdcOptions(value string) string {
-	const forwardable, proxiable, renewableOK = 0x40000000, 0x10000000, 0x10
+	const (
+		forwardable = 0x40000000
+		proxiable   = 0x10000000
+		renewableOK = 0x10
+	)
 	base := 10
 	digits, isHex := strings.CutPrefix(strings.ToLower(value), "0x")
 	if isHex {
