@@ -78,6 +78,37 @@ func TestTheGuideNeedsNoDesignPage(t *testing.T) {
 	}
 }
 
+// TestReleasedLinksStay: every link that a release prints still leads to its page and heading.
+func TestReleasedLinksStay(t *testing.T) {
+	for line := range strings.Lines(readPage(t, "internal/testdata/released_links.txt")) {
+		target := strings.TrimSpace(line)
+		if target == "" || strings.HasPrefix(target, "#") {
+			continue
+		}
+		page, anchor, _ := strings.Cut(target, "#")
+		if !there(page) {
+			t.Errorf("a release links to %s, but that page is gone", target)
+		} else if anchor != "" && !hasAnchor(readPage(t, page), anchor) {
+			t.Errorf("a release links to %s, but that heading is gone", target)
+		}
+	}
+}
+
+// TestPagesHaveDistinctNames: a file name means one page of the manual, whatever its directory.
+func TestPagesHaveDistinctNames(t *testing.T) {
+	seen := map[string]string{}
+	for _, page := range allPages(t) {
+		if !strings.HasPrefix(page, "docs/") {
+			continue
+		}
+		name := filepath.Base(page)
+		if other, isTaken := seen[name]; isTaken {
+			t.Errorf("%s and %s have the same name", other, page)
+		}
+		seen[name] = page
+	}
+}
+
 // hasAnchor reports whether a heading of the page has this anchor, by GitHub's rules.
 func hasAnchor(text, anchor string) bool {
 	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {

@@ -1,7 +1,7 @@
 name: Release
 
 # A tag gets a draft release with the packages, and is published wherever a variable PUBLISH_* is true; see
-# docs/publishing.md. A manual run only keeps the packages as an artifact.
+# docs/maintaining.md. A manual run only keeps the packages as an artifact.
 on:
   push:
     tags: ["v*"]

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/console"
 )
 
-// description is what a test needs to use a cluster. docs/fixtures.md documents the fields.
+// description is what a test needs to use a cluster. docs/test-tools.md documents the fields.
 type description struct {
 	BootstrapServers string            `json:"bootstrapServers"`
 	Nodes            []nodeDescription `json:"nodes"`

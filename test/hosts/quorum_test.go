@@ -103,7 +103,7 @@ func TestTheFirstNodeLosesItsVolume(t *testing.T) {
 	}
 }
 
-// The steps are those of "Change the voters' addresses" in docs/operations.md.
+// The steps are those of "Change the voters' addresses" in docs/rare-operations.md.
 func TestAllVotersGetNewAddresses(t *testing.T) {
 	t.Parallel()
 	nodes := servertest.Combined(t, 3, "broker.session.timeout.ms="+shortSession, "broker.heartbeat.interval.ms=500")

@@ -9,7 +9,7 @@ import (
 )
 
 // TestCertificateRecipe secures the three nodes of the manual with the files that the OpenSSL
-// commands of security.md create.
+// commands of guide/security.md create.
 func TestCertificateRecipe(t *testing.T) {
 	t.Parallel()
 	w := &walkthrough{site: newSite(t, 3), blocks: map[blockID]string{}, used: map[blockID]bool{}}

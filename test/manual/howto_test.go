@@ -76,8 +76,8 @@ func newWalkthrough(t *testing.T, secured bool) *walkthrough {
 		w.issueCertificates()
 	}
 	for _, page := range []string{
-		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migration.md", "guide/upgrade.md",
-		"operations.md", "migration.md", "runbooks.md",
+		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migrate-in-place.md", "guide/upgrade.md",
+		"rare-operations.md", "migration.md", "runbooks.md",
 	} {
 		w.read(page)
 	}

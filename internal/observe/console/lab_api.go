@@ -21,7 +21,7 @@ const labTimeout = writeTimeout - 2*time.Second
 // nodeActions need a node. With one, the Lab names those that its state allows.
 var nodeActions = append([]string{"status", "stop", "kill", "freeze", "isolate", "hang disk", "fill disk", "corrupt"}, undoActions...)
 
-// labResult is the response of POST /lab.json, which docs/faults.md documents.
+// labResult is the response of POST /lab.json, which docs/test-tools.md documents.
 type labResult struct {
 	Node  int32  `json:"node,omitempty"`
 	State string `json:"state,omitempty"`

@@ -53,7 +53,7 @@ func compare(t *testing.T, kafkaRows, ourRows []string) {
 	}
 	if len(lines) > 0 {
 		fmt.Println(strings.Join(lines, "\n"))
-		t.Errorf("%d differences; docs/following-kafka.md leads from each kind to the code", len(lines))
+		t.Errorf("%d differences; docs/maintaining.md leads from each kind to the code", len(lines))
 	}
 }
 
