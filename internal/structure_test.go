@@ -210,7 +210,7 @@ var forbidden = []struct {
 }{
 	{imports: "log", reason: "logs go through the slog.Logger of env"},
 	{imports: "io/ioutil", reason: "it is deprecated"},
-	{imports: "unsafe", reason: "only raw system calls were measured to need it (docs/design/appendix.md)", but: []string{"env/real"}},
+	{imports: "unsafe", reason: "only raw system calls were measured to need it (env/real/nowait_linux.go)", but: []string{"env/real"}},
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},

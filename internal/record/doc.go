@@ -11,6 +11,11 @@
 // size or count decide how much memory is taken: what is held while reading is bounded by a small
 // multiple of the batch, whatever it decompresses to. Never reads a clock: the time is an argument.
 //
+// Code that reads a partition's log uses NextStored, which knows the old message formats. A goroutine
+// holds at most one pooled Decompressor, and always releases it (budget.go). An lz4 block is decoded
+// into four times its size, and the buffer grows on demand: frames announce up to 4 MB whatever they
+// hold, and clearing that much costs five times as much as decoding.
+//
 // Sources: KIP-32 (timestamps), KIP-98 (format 2, idempotence, transactions), KIP-110 (zstd),
 // KIP-390 and KIP-780 (levels), KIP-467 (errors per record), KIP-534 (delete horizon),
 // KIP-595 and KIP-853 (KRaft control records), KIP-937 (timestamp bounds); the LZ4 frame format 1.6.

@@ -22,7 +22,9 @@
 //
 // # The rest of Kafka's behaviour
 //
-//   - Fetch sessions: session.go, session_ready.go and package sessioncache.
+//   - Fetch sessions: session.go, session_ready.go and package sessioncache. The leader reads only a
+//     session's ready partitions, so whatever changes the result of a read must call Partition.wake. An ACL
+//     change makes all partitions of a consumer ready at its next fetch.
 //   - Reads from followers, ListOffsets and DeleteRecords: read_replica.go, list_offsets.go, delete_records.go.
 //   - Log directories: move.go with packages mover and logcopy, and offline.go.
 //   - Throttles, fsyncs, tiered storage and coordinators: throttles.go, flush.go, remote.go, coordinator_log.go.
@@ -30,7 +32,7 @@
 // # Ottla's additions
 //
 // The five steps hold without them, and call them only at the points in extensions.go, such as onAppend
-// and admitJoin. A first reading can skip those calls. Each addition has a page in docs/design.
+// and admitJoin. A first reading can skip those calls. The book in docs/design explains why they exist.
 //
 //   - Streaming sends records before the follower asks: stream*.go and package flow. It runs the two
 //     halves of a fetch apart, so fetch.go also has branches for pushOnly and confirmOnly. Skip those too.

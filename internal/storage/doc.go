@@ -13,6 +13,12 @@
 // subpackages layout, filecache, index, checkpoint, producer and segment. The subpackages cleaner
 // and logdir build on it.
 //
+// Three measures save CPU time. A segment is preallocated a few MB ahead, without a change of its size,
+// because on ext4 allocating a block costs twice as much as copying it. Recovery reads 128 KiB ahead
+// while batches are below 4 KiB, or it would make three system calls for each batch. And a log
+// remembers where recent reads ended, and reads 64 index entries at an interpolated position, so one
+// read of the index replaces about 15.
+//
 // Sources: KIP-32, KIP-98 (producer state), KIP-101 and KIP-279 (leader epochs), KIP-107 (log start
 // offset), KIP-516 (partition.metadata).
 package storage

@@ -4,6 +4,10 @@
 //
 // Never panics on input from a peer. A panic in a callback is a bug and goes to Options.OnPanic,
 // which by default exits the process.
+//
+// A node must need no system call outside systemd's @system-service. A connection reads its socket
+// again before it waits, although that read often finds nothing. Go's poller forgets an earlier event
+// when a read begins, so a connection that skipped the read could miss data, and hang.
 package real
 
 import (

@@ -12,5 +12,9 @@
 //
 // Never writes to a log itself: replica.Partition does, and rejects a write from an old leader epoch.
 //
+// A fetcher reuses its response buffers, because a fresh buffer of 1 MB must be cleared, and makes the
+// GC run more often. A throttled follower fetches in small steps, from 256 KiB up, because full
+// responses from all leaders at once would stall producers.
+//
 // Sources: KIP-227 (fetch sessions), KIP-405 (tiered storage), KIP-595 (diverging epochs).
 package fetcher

@@ -5,6 +5,9 @@
 // Called by package replica, from any goroutine. A Mover is a core with a queue of its own.
 //
 // Never creates or deletes a future log, and never holds a partition's lock: the Replica does that.
+//
+// A power cut can leave a gap in a future log whose two ends are right. So the sizes of both logs are
+// compared when a move resumes and when it has caught up, and the move starts again if they differ.
 package mover
 
 import (

@@ -3,4 +3,8 @@
 //
 // Called by node and replica, from any goroutine. Never keeps a timer for a single log: each
 // periodic task visits all logs.
+//
+// Checkpoints and retention walk all logs, so the list of logs stays sorted between their runs. The
+// periodic checkpoints also reveal the failure of an idle disk. The checkpoints are rewritten before a
+// deleted log's name is used again, because their entries have no topic id.
 package logdir
