@@ -4,6 +4,12 @@
 // Called by package mirror, which reads both logs.
 //
 // Never does I/O, and never moves or drops a record of the source.
+//
+// The mirror cannot tell which record the source has removed from a gap. In doubt it writes an abort
+// marker, since a later transaction's marker could otherwise commit aborted records. A transaction has
+// certainly lost its marker if the source no longer has its records, and its producer's next batch has
+// a later producer epoch. One gap is set aside for each such transaction. The other transactions and
+// the tombstones share the remaining gaps.
 package deletions
 
 import (
