@@ -39,6 +39,10 @@ func (o *Observation) separateClusters() []Finding {
 		Severity: Outage, Kind: separateClusters, Title: fmt.Sprintf("The nodes have %d different cluster ids", len(addresses)),
 		Remedies: []string{"first check whether an address or a volume belongs to another cluster, and put the right one back. Do not edit meta.properties", o.formatAgain()},
 	}
+	if o.workingClusters() == len(addresses) {
+		f.Remedies = []string{"each of these clusters works, so correct the list of addresses: name the nodes of one cluster. " +
+			"If the list is right, check the nodes' advertised.listeners and volumes"}
+	}
 	for _, id := range slices.Sorted(maps.Keys(addresses)) {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("cluster %s: %s", id, strings.Join(addresses[id], ", ")))
 	}
@@ -52,6 +56,19 @@ func (o *Observation) separateClusters() []Finding {
 		f.Node = &leaderless[0].NodeID
 	}
 	return []Finding{f}
+}
+
+// workingClusters counts the cluster ids that have an active controller. A node with a wrong id finds none.
+func (o *Observation) workingClusters() int {
+	ids := map[string]bool{}
+	for _, n := range o.Nodes {
+		isServing := !n.IsController && n.Failure == nil && n.QuorumError == ""
+		knowsLeader := n.IsController && n.Self() != nil && n.Self().Leader != NoNode
+		if n.ClusterID != "" && (isServing || knowsLeader) {
+			ids[n.ClusterID] = true
+		}
+	}
+	return len(ids)
 }
 
 func (o *Observation) identities() (all []*condition.Identity) {
