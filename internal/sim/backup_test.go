@@ -103,6 +103,17 @@ func TestBackupOnceEndsIfEachFullCopyTakesTooLong(t *testing.T) {
 	r.refused(r.finish(r.launchBackup(true /* once */)), "a full copy of topic t takes longer than delete.retention.ms")
 }
 
+func TestBackupOnceWaitsOnceForAFrozenBroker(t *testing.T) {
+	r := newBackupRun(t, 1, withDefaultTimeouts(threeBrokers()), oneNode())
+	r.must(r.src.createTopic("t", 3, 3))
+	r.produce(r.src, "t", "a=1")
+	r.backUp()
+	r.src.Brokers()[2].machine.Freeze()
+	began := r.nowMs()
+	took := r.backUp() - began
+	r.expect(took < 20_000, "the checkpoint took %d ms, which is two timeouts of a request or more", took)
+}
+
 func TestBackupExpiryKeepsOldKeys(t *testing.T) {
 	for _, fullCopies := range []time.Duration{time.Hour, 10 * time.Second} {
 		r, first := newBackedUpTopic(t, briefTombstones...)
