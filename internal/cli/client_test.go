@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,6 +53,59 @@ func TestListingGroupsCausesNoDenial(t *testing.T) {
 	})
 }
 
+func TestRightsOnTheClusterAreNoRightsOnGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		for _, c := range []struct {
+			operation string
+			denials   int64
+		}{{"ClusterAction", 0}, {"All", 1}} {
+			w.logIn("admin", "secret")
+			w.expect(t.Context(), "acls --add --allow-principal User:narrow --operation Describe --topic *", `exit 0`)
+			w.expect(t.Context(), "acls --add --allow-principal User:narrow --cluster --operation "+c.operation, `exit 0`)
+			time.Sleep(time.Second)
+			w.logIn("narrow", "secret")
+			for _, args := range []string{"consumer-groups --list", "transactions list"} {
+				if output, _, seen := w.call(t.Context(), args); seen.denials.Load() != c.denials || !strings.HasSuffix(output, "exit 0\n") {
+					t.Errorf("with %s, %s caused %d denials:\n%s", c.operation, args, seen.denials.Load(), output)
+				}
+			}
+		}
+	})
+}
+
+func TestAnAdminsListingOfGroupsDoesNotGrowWithTheTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		_, _, before := w.call(t.Context(), "consumer-groups --list")
+		w.expect(t.Context(), "topics --create --topic wide --partitions 50", `exit 0`)
+		time.Sleep(time.Second)
+		output, _, after := w.call(t.Context(), "consumer-groups --list")
+		if after.bytes.Load() > before.bytes.Load() || !strings.Contains(output, "g0\n") {
+			t.Errorf("it received %d bytes, and before %d:\n%s", after.bytes.Load(), before.bytes.Load(), output)
+		}
+	})
+}
+
+func TestARefusedResetPrintsItsErrorOnce(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Topic("t", 1))
+	c.Inject(ottlatest.Fault{API: "OffsetCommit", Error: "GROUP_AUTHORIZATION_FAILED"})
+	line := "ottla consumer-groups --reset-offsets --group g --topic t --to-earliest --execute -b " + c.BootstrapServers()
+	terminal, err := os.Create(filepath.Join(t.TempDir(), "terminal"))
+	needs(t, err)
+	defer terminal.Close()
+	run(t.Context(), strings.Fields(line), strings.NewReader(""), terminal, terminal)
+	shown, err := os.ReadFile(terminal.Name())
+	needs(t, err)
+	if strings.Count(string(shown), "partition t-0: ") != 1 {
+		t.Errorf("a terminal shows:\n%s", shown)
+	}
+	if _, _, stderr := typed(t, line); !strings.Contains(stderr, "partition t-0: ") {
+		t.Errorf("with standard output redirected, it shows:\n%s", stderr)
+	}
+}
+
 func TestTwoClustersInOneListAreAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, condition{}, true)
@@ -61,9 +115,84 @@ func TestTwoClustersInOneListAreAnError(t *testing.T) {
 			w.way = way{delay: roundTrip, versions: versions} // so the second address overtakes the first
 			w.expect(t.Context(), "topics --create --topic where", `(?s)belong to different clusters.*exit 1`)
 		}
+		for _, delay := range []time.Duration{0, roundTrip} {
+			w.way = way{delay: delay}
+			for _, list := range []string{w.BootstrapServers() + "," + otherCluster, otherCluster + "," + w.BootstrapServers()} {
+				w.vars["BROKERS"] = list
+				w.expect(t.Context(), "topics --delete --topic t0", `(?s)belong to different clusters.*exit 1`)
+			}
+		}
+		w.way = way{}
 		w.vars["BROKERS"] = w.BootstrapServers()
 		w.expect(t.Context(), "topics --create --topic where", `exit 0`)
 	})
+}
+
+func TestComparingClustersDoesNotWaitForAFrozenBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{}, true)
+		w.Node(3).Freeze()
+		for _, state := range []string{"frozen", "fenced"} {
+			began := time.Now()
+			w.expect(t.Context(), "topics --list", `t0\n`)
+			if took := time.Since(began); took > 10*time.Millisecond {
+				t.Errorf("with a %s broker in the list, it took %v", state, took)
+			}
+			time.Sleep(20 * time.Second)
+		}
+	})
+}
+
+func TestHealthAdvisesToCorrectAListOfTwoClusters(t *testing.T) {
+	t.Parallel()
+	list := ottlatest.Start(t).BootstrapServers() + "," + ottlatest.Start(t).BootstrapServers()
+	if output := awaitResult(t, "health -b "+list, 1, `2 different cluster ids.*correct the list`); strings.Contains(output, "format") {
+		t.Errorf("it advises formatting:\n%s", output)
+	}
+}
+
+func TestALoginGoesOnlyToTheNodesOfItsCluster(t *testing.T) {
+	own := ottlatest.Start(t, ottlatest.Brokers(2), ottlatest.Controllers(1), ottlatest.Topic("t", 1), ottlatest.User("shop", "secret"))
+	stranger, err := net.Listen("tcp", "127.0.0.1:0")
+	needs(t, err)
+	defer stranger.Close()
+	go func() {
+		if conn, err := stranger.Accept(); err == nil {
+			t.Error("a command has connected to another cluster")
+			conn.Close()
+		}
+	}()
+	login, err := os.ReadFile(loginFile(t, "shop", "secret"))
+	needs(t, err)
+	first, second, other := own.Addrs()[0], own.Addrs()[1], stranger.Addr().String()
+	file := settingsFile(t, string(login)+"default.api.timeout.ms=5000\nbootstrap.servers="+first)
+	const refused = `settings in \S+ are for \S+ and that cluster does not list`
+	expectResult(t, "ottla topics --list --command-config "+file, 1, refused+` localhost:9092; that address is the default`)
+
+	t.Setenv(admin.ConfigVariable, file)
+	expectResult(t, "ottla topics --list -b "+second, 0, `^t\n$`)
+	expectResult(t, "ottla metadata-quorum --bootstrap-controller "+own.Controllers()[0].Addr()+" describe --status", 0, `^ClusterId`)
+	expectResult(t, "ottla topics --list -b "+other+","+first, 0, `^t\nWarning: only \S+ is used`)
+	expectResult(t, "ottla health -b "+other+","+second, 0, `Healthy.*Warning: only \S+ is used`)
+	expectResult(t, "ottla features --bootstrap-controller "+other+" describe", 1, refused)
+	expectResult(t, "ottla health -b "+other, 2, refused)
+	tools := []string{
+		"topics --list", "explain problems", "console-consumer --topic t", "console-producer --topic t", "mirror list",
+		"consumer-perf-test --topic t --num-records 1", "backup run --once --store file://" + t.TempDir(), "migrate check " + file,
+	}
+	for _, tool := range tools {
+		expectResult(t, "ottla "+tool+" -b "+other, 1, refused)
+	}
+	t.Setenv(admin.BootstrapVariable, other)
+	expectResult(t, "ottla topics --list --command-config "+file, 1, refused+`.* from OTTLA_BOOTSTRAP_SERVER`)
+	t.Setenv(admin.BootstrapVariable, other+","+second)
+	expectResult(t, "ottla topics --list --command-config "+file, 0, `^t\nWarning: only \S+ is used`)
+
+	t.Setenv(admin.BootstrapVariable, "")
+	silent := settingsFile(t, string(login)+"default.api.timeout.ms=100\nbootstrap.servers="+silentAddress(t))
+	t.Setenv(admin.ConfigVariable, silent)
+	expectResult(t, "ottla topics --list -b "+second, 1, `could not be asked.*give both the address and --command-config`)
+	expectResult(t, "ottla topics --list -b "+second+" --command-config "+settingsFile(t, string(login)+"bootstrap.servers="+other), 0, `^t\nWarning: .* login`)
 }
 
 func TestTheFileOfAVariableStaysWithItsClusterAndNamesNoGroup(t *testing.T) {
@@ -93,7 +222,7 @@ func TestTheFileOfAVariableStaysWithItsClusterAndNamesNoGroup(t *testing.T) {
 }
 
 func TestACommandThatConnectsToNothingIgnoresTheVariables(t *testing.T) {
-	t.Setenv(admin.ConfigVariable, settingsFile(t, "bootstrap.servers="+otherCluster))
+	t.Setenv(admin.ConfigVariable, settingsFile(t, "default.api.timeout.ms=100\nbootstrap.servers="+silentAddress(t)))
 	for _, args := range []string{
 		"topics --version", "consumer-groups --validate-regex a", "features version-mapping", "features feature-dependencies --feature group.version=1",
 	} {

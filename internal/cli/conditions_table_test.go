@@ -165,7 +165,7 @@ var (
 	}
 	since28 = []string{
 		"get-offsets .*max-timestamp", "groups --list --share",
-		"client-metrics --describe", "cluster (unregister|safe-to-stop)", "explain (group|quorum)", "features .*--dry-run", "metadata-(shell|quorum [^-])",
+		"client-metrics --describe", "cluster (unregister|safe-to-stop)", "explain quorum", "features .*--dry-run", "metadata-(shell|quorum [^-])",
 		"metadata-quorum --command", "transactions (list|describe|abort|find)",
 	}
 )

@@ -16,15 +16,17 @@ func prepareConnection(s *command.Streams, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		prepareConnection(s, sub)
 	}
-	if cmd.Flag("bootstrap-server") == nil || cmd.RunE == nil || s.AsKafka {
+	if cmd.Flag("bootstrap-server") == nil || cmd.RunE == nil {
 		return
 	}
-	nameVariable(cmd, "bootstrap-server", admin.BootstrapVariable)
-	nameVariable(cmd, "command-config", admin.ConfigVariable)
-	completeNames(cmd)
+	if !s.AsKafka {
+		nameVariable(cmd, "bootstrap-server", admin.BootstrapVariable)
+		nameVariable(cmd, "command-config", admin.ConfigVariable)
+		completeNames(cmd)
+	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := admin.ApplyVariables(s, cmd); err != nil {
+		if err := admin.ChooseCluster(cmd.Context(), s, cmd); err != nil {
 			return err
 		}
 		if admin.IsFromVariable(cmd, "bootstrap-server") && !onlyReads(cmd) {

@@ -20,12 +20,12 @@ import (
 
 const (
 	// headStart is how long the client probes one address before it also probes the next. For a long list it is
-	// shorter, so that all head starts together take at most maxHeadStarts.
+	// shorter, so that all head starts together take at most maxHeadStarts. The earlier probes go on, so neither is a timeout.
 	headStart, maxHeadStarts = 250 * time.Millisecond, 1500 * time.Millisecond
 	// loginProofs is how often a listener must close the connection at the first request, before the client concludes
 	// that it needs a SASL login. One time is not enough, because a broker that is stopping does the same.
 	loginProofs = 3
-	// handshakeWait is how long franz-go by default waits for each response of a login.
+	// handshakeWait is how long franz-go by default waits for each response of a login. Reach raises it for a slow one.
 	handshakeWait = 10 * time.Second
 )
 
@@ -99,10 +99,14 @@ func (a *Client) noteServed(address string, req kmsg.Request) {
 func (a *Client) candidates() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	all := slices.Clone(a.Seeds)
+	known := slices.Clone(a.Seeds)
 	for _, id := range slices.Sorted(maps.Keys(a.addresses)) {
-		if !slices.Contains(all, a.addresses[id]) {
-			all = append(all, a.addresses[id])
+		known = append(known, a.addresses[id])
+	}
+	var all []string
+	for _, address := range known {
+		if !slices.Contains(all, address) {
+			all = append(all, address)
 		}
 	}
 	slices.SortStableFunc(all, func(x, y string) int { return slices.Index(a.failed, x) - slices.Index(a.failed, y) })
@@ -112,8 +116,7 @@ func (a *Client) candidates() []string {
 // race probes the candidates, each a moment after the one before, and makes the first that responds the home. Once a
 // node has rejected the client, the others get only maxHeadStarts, because the settings are probably wrong for all.
 //
-// The winner may belong to another cluster than a node that it has overtaken. So race also waits for the earlier
-// candidates that have sent a byte, and the other probes go on for a moment in the background.
+// The first race of a client also compares the clusters of its seeds; see compareSeeds.
 func (a *Client) race(ctx context.Context, retries bool) (string, error) {
 	probing, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	context.AfterFunc(a.closed, func() { stop(nil) })
@@ -122,14 +125,14 @@ func (a *Client) race(ctx context.Context, retries bool) (string, error) {
 	undecided, decide := context.WithCancel(probing)
 	defer decide()
 	began, candidates := time.Now(), a.candidates()
-	errs, ended := make([]error, len(candidates)), []chan struct{}{}
+	errs, ended := make([]error, len(candidates)), map[string]chan struct{}{}
 	var winner atomic.Pointer[string]
 	for i, address := range candidates {
 		if i > 0 && undecided.Err() != nil {
 			break
 		}
 		done := make(chan struct{})
-		ended = append(ended, done)
+		ended[address] = done
 		failed, markFailed := context.WithTimeout(undecided, min(headStart, maxHeadStarts/time.Duration(len(candidates))))
 		go func() {
 			defer close(done)
@@ -161,10 +164,9 @@ func (a *Client) race(ctx context.Context, retries bool) (string, error) {
 		return "", errs[max(0, slices.IndexFunc(errs, Rejected))]
 	}
 	time.AfterFunc(maxHeadStarts, func() { stop(nil) })
-	for i, done := range ended[:slices.Index(candidates, *home)] {
-		if a.HasHeard(candidates[i], began) {
-			<-done
-		}
+	if !a.hasCompared.Load() {
+		a.compareSeeds(probing, began, ended)
+		a.hasCompared.Store(true)
 	}
 	a.setHome(*home)
 	return *home, a.checkOneCluster()
@@ -197,13 +199,13 @@ func (a *Client) probeUntil(ctx context.Context, address string, goesOn func() b
 // Probe resolves an address, connects, logs in and sends one request. If a step fails, the error is a *NodeError.
 func (a *Client) Probe(ctx context.Context, address string) error {
 	node := a.At(address, cmp.Or(a.Hurry, a.Timeout))
-	req := a.clusterRequest(false)
-	cluster, err := req.RequestWith(ctx, node)
+	req := a.probeRequest()
+	resp, err := node.Request(ctx, req)
 	for proofs := 1; closedAtFirstRequest(err); proofs++ {
 		if proofs == loginProofs {
 			return &NodeError{Address: address, Cause: LoginFailed, Err: errors.Unwrap(err)}
 		}
-		cluster, err = req.RequestWith(ctx, node)
+		resp, err = node.Request(ctx, req)
 	}
 	if errors.Is(err, kerr.UnsupportedVersion) { // a broker before Kafka 2.8, or Redpanda
 		return a.probeByMetadata(ctx, address)
@@ -211,7 +213,8 @@ func (a *Client) Probe(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	a.noteCluster(address, cluster.ClusterID, cluster.ClusterAuthorizedOperations)
+	cluster := resp.(*kmsg.DescribeClusterResponse)
+	a.noteCluster(address, cluster)
 	if cluster.ErrorCode == 0 && !a.Controllers {
 		return nil
 	}
@@ -229,9 +232,9 @@ func (a *Client) probeByMetadata(ctx context.Context, address string) error {
 	if len(a.Seeds) == 1 { // no other cluster can be in the list, so the tool's first request does as well
 		return nil
 	}
-	resp, err := noTopics().RequestWith(ctx, a.At(address, cmp.Or(a.Hurry, a.Timeout)))
-	if err == nil && resp.ClusterID != nil {
-		a.noteCluster(address, *resp.ClusterID, 0)
+	cluster, err := clusterFromMetadata(ctx, a.At(address, cmp.Or(a.Hurry, a.Timeout)))
+	if err == nil {
+		a.noteCluster(address, cluster)
 	}
 	return err
 }
@@ -239,31 +242,6 @@ func (a *Client) probeByMetadata(ctx context.Context, address string) error {
 // noTopics returns a Metadata request for the brokers alone.
 func noTopics() *kmsg.MetadataRequest {
 	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
-}
-
-// noteCluster stores what a probe has learned: a node's cluster id, and the user's rights on the cluster as a bit set.
-func (a *Client) noteCluster(address, id string, rights int32) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if id != "" {
-		a.clusters[id] = address
-		a.actsAsBroker = a.actsAsBroker || rights&(1<<kmsg.ACLOperationClusterAction) != 0
-	}
-}
-
-// ErrTwoClusters marks the error of a client that has reached nodes of different clusters.
-var ErrTwoClusters = errors.New("the bootstrap addresses belong to different clusters")
-
-// checkOneCluster fails once nodes have reported different cluster ids.
-func (a *Client) checkOneCluster() error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.clusters) < 2 {
-		return nil
-	}
-	ids := slices.Sorted(maps.Keys(a.clusters))
-	return fmt.Errorf("%w: %s has the cluster id %.40q, and %s has %.40q; list the nodes of one cluster",
-		ErrTwoClusters, a.clusters[ids[0]], ids[0], a.clusters[ids[1]], ids[1])
 }
 
 func closedAtFirstRequest(err error) bool {

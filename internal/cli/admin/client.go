@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -30,6 +31,8 @@ type Client struct {
 	closed   context.Context
 	close    context.CancelFunc
 
+	hasCompared atomic.Bool // see compareSeeds
+
 	mu           sync.Mutex
 	home         string                                      // empty until a node responds
 	vetted       string                                      // the address that has last served Metadata
@@ -38,7 +41,9 @@ type Client struct {
 	served       map[string][]kmsg.ApiVersionsResponseApiKey // the APIs of the controller at an address
 	clusters     map[string]string                           // for each cluster id that was seen, an address that has it
 	asksRights   bool                                        // see AskForRights
-	actsAsBroker bool                                        // the user has ClusterAction, as all have without an authorizer
+	rights       int32                                       // the user's operations on the cluster, as a bit set
+	isOttla      bool                                        // a probe has reached a broker of Ottla
+	listed       map[string]bool                             // the addresses that have responded to a probe, and those that they have listed
 	coordinators map[coordinatorKey]Node
 	outages      map[string]*nodeOutage
 
@@ -73,7 +78,7 @@ func (s *Settings) AdminClient(streams *command.Streams) *Client {
 func (s *Settings) newClient(streams *command.Streams) *Client {
 	a := &Client{
 		Streams: streams, Seeds: s.seeds, settings: s, opts: s.connection, links: &links{byKey: map[linkKey]*link{}},
-		served: map[string][]kmsg.ApiVersionsResponseApiKey{}, clusters: map[string]string{},
+		served: map[string][]kmsg.ApiVersionsResponseApiKey{}, clusters: map[string]string{}, listed: map[string]bool{},
 		coordinators: map[coordinatorKey]Node{}, outages: map[string]*nodeOutage{}, told: map[string]bool{},
 	}
 	a.closed, a.close = context.WithCancel(context.Background())

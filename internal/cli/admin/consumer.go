@@ -180,7 +180,7 @@ func requireCommits(commits map[string][]kmsg.OffsetFetchResponseGroupTopicParti
 // unavailable partitions, which must not hold up the others; franz-go resets those later.
 func (s *Settings) listOffsets(ctx context.Context, client *kadm.Client, topics []string) (starts, ends, targets kadm.ListedOffsets) {
 	list := func(request func(context.Context, ...string) (kadm.ListedOffsets, error)) kadm.ListedOffsets {
-		ctx, cancel := context.WithTimeout(ctx, s.Stretch(2*time.Second))
+		ctx, cancel := context.WithTimeout(ctx, s.groupWait(lookupTime))
 		defer cancel()
 		offsets, _ := request(ctx, topics...)
 		return offsets
@@ -211,7 +211,7 @@ func listedOffset(offsets kadm.ListedOffsets, topic string, partition int32) (in
 // Commit commits the marked records at the end of a run, also after a signal. It does nothing
 // without a group, or with enable.auto.commit=false.
 func (s *Settings) Commit(ctx context.Context, client *kgo.Client) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.Millis("default.api.timeout.ms"), s.Stretch(handshakeWait)))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.groupWait(commitTime))
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
 		return fmt.Errorf("commit the group's offsets: %w", err)

@@ -62,10 +62,23 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		return err
 	}
 	name := [...]string{Groups: "__consumer_offsets", Transactions: "__transaction_state"}[kind]
+	isAdmin, err := a.isKnownAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var inventsIDs bool
+	var asking sync.WaitGroup
+	if isAdmin {
+		asking.Go(func() { inventsIDs = a.mayInventIDs(ctx, kind) }) // in the same round trip as the topic
+	}
 	topic, err := a.DescribeIfVisible(ctx, name)
+	asking.Wait()
 	switch {
 	case err == nil:
-		err = a.listByPartition(ctx, kind, topic, collect)
+		if !isAdmin {
+			inventsIDs = a.mayInventIDs(ctx, kind)
+		}
+		err = a.listByPartition(ctx, kind, topic, inventsIDs, collect)
 	case errors.As(err, new(Error)):
 		err = a.listByBroker(ctx, collect)
 	default:
@@ -82,49 +95,6 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
 	}
 	return sorted, err
-}
-
-// learnRights prepares hasBrokerRights. If the client has no home yet, that costs no further request.
-func (a *Client) learnRights(ctx context.Context) error {
-	a.mu.Lock()
-	isLate := a.home != "" && !a.asksRights
-	a.mu.Unlock()
-	a.AskForRights()
-	home, err := a.Connect(ctx)
-	if err != nil || !isLate {
-		return err
-	}
-	cluster, err := a.DescribeCluster(ctx, WithoutFenced)
-	if err == nil {
-		a.noteCluster(home, cluster.ClusterID, cluster.ClusterAuthorizedOperations)
-	}
-	return err
-}
-
-// hasBrokerRights reports whether the user has ClusterAction, and so is very likely allowed to describe anything.
-// A request that names a forbidden topic or group would be a denial in the audit log, and health would report it.
-func (a *Client) hasBrokerRights() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.actsAsBroker
-}
-
-// DescribeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
-// A topic that is missing from that listing may exist, so its error is TOPIC_AUTHORIZATION_FAILED.
-func (a *Client) DescribeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
-	if a.settings.Is("security.protocol", "PLAINTEXT") {
-		if err := a.learnRights(ctx); err != nil {
-			return none, err
-		}
-		if a.hasBrokerRights() { // so there is hardly an authorizer
-			return a.DescribeTopics(ctx, []string{name}).Get(name)
-		}
-	}
-	topics, err := a.Topics(ctx)
-	if i := slices.IndexFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == name }); i >= 0 {
-		return topics[i], AnswerError(topics[i].ErrorCode, nil)
-	}
-	return none, cmp.Or(err, AnswerError(kerr.TopicAuthorizationFailed.Code, nil))
 }
 
 // ErrIncomplete marks the error of a listing that has reached the cluster.
@@ -145,16 +115,13 @@ func (a *Client) listByBroker(ctx context.Context, collect func(Node) error) err
 
 // listByPartition probes a leader with invented ids, which shows that it has also become the coordinator. For a user
 // who might be denied those ids, it uses ListOffsets, which shows only that the broker leads the partitions.
-func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topic kmsg.MetadataResponseTopic, collect func(Node) error) error {
-	if err := a.learnRights(ctx); err != nil {
-		return err
-	}
+func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topic kmsg.MetadataResponseTopic, inventsIDs bool, collect func(Node) error) error {
 	probes := probeIDs(len(topic.Partitions))
 	route := a.Leaders()
 	route.moved = slices.Concat(route.moved, coordinatorMoved)
 	results := Each(ctx, route, PartitionsOf(topic), func(n Node, partitions []storage.TopicPartition, out Results[storage.TopicPartition, Done]) error {
 		probe := func(found Offsets) error { return OffsetsAt(ctx, n, -1, partitions, OffsetTimes["earliest"], found) }
-		if a.hasBrokerRights() {
+		if inventsIDs {
 			probe = func(found Offsets) error { return probeCoordinator(ctx, n, kind, partitions, probes, found) }
 		}
 		before, after := Offsets{}, Offsets{}
@@ -222,25 +189,32 @@ func probeCoordinator(ctx context.Context, n Node, kind CoordinatorType, partiti
 	for _, tp := range partitions {
 		ids = append(ids, probes[tp.Partition])
 	}
-	note := func(id string, code int16) {
-		if i := slices.Index(ids, id); i >= 0 && slices.Contains(coordinatorMoved, kerr.ErrorForCode(code)) {
-			found.Set(partitions[i], 0, AnswerError(code, nil))
+	codes, err := describeIDs(ctx, n, kind, ids)
+	for i, id := range ids {
+		if slices.Contains(coordinatorMoved, kerr.ErrorForCode(codes[id])) {
+			found.Set(partitions[i], 0, AnswerError(codes[id], nil))
 		}
 	}
+	return err
+}
+
+// describeIDs returns the error code that a broker has for each group id or transactional id.
+func describeIDs(ctx context.Context, n kmsg.Requestor, kind CoordinatorType, ids []string) (map[string]int16, error) {
 	var req kmsg.Request = &kmsg.DescribeGroupsRequest{Groups: ids}
 	if kind == Transactions {
 		req = &kmsg.DescribeTransactionsRequest{TransactionalIDs: ids}
 	}
+	codes := map[string]int16{}
 	resp, err := n.Request(ctx, req)
 	switch r := resp.(type) {
 	case *kmsg.DescribeGroupsResponse:
 		for _, g := range r.Groups {
-			note(g.Group, g.ErrorCode)
+			codes[g.Group] = g.ErrorCode
 		}
 	case *kmsg.DescribeTransactionsResponse:
 		for _, t := range r.TransactionStates {
-			note(t.TransactionalID, t.ErrorCode)
+			codes[t.TransactionalID] = t.ErrorCode
 		}
 	}
-	return err
+	return codes, err
 }

@@ -24,7 +24,7 @@ func TestListingAtAClusterThatMapsIDsToOtherPartitions(t *testing.T) {
 		}
 		topic := a.DescribeTopics(ctx, []string{"__consumer_offsets"})["__consumer_offsets"].Value
 		topic.Partitions = topic.Partitions[:7]
-		if err := a.listByPartition(ctx, Groups, topic, func(Node) error { return nil }); err != nil {
+		if err := a.listByPartition(ctx, Groups, topic, true, func(Node) error { return nil }); err != nil {
 			t.Error(err)
 		}
 	})
@@ -40,10 +40,10 @@ func TestTheClientAsksForRightsOnlyWhenItNeedsThem(t *testing.T) {
 		}
 		defer a.Close()
 		cluster, err := a.DescribeCluster(ctx, WithoutFenced)
-		if err != nil || cluster.ClusterAuthorizedOperations >= 0 || a.hasBrokerRights() {
+		if err != nil || cluster.ClusterAuthorizedOperations >= 0 || a.rights&allRights != 0 {
 			t.Errorf("the client has asked for its rights: %+v, %v", cluster, err)
 		}
-		if _, err := a.ListGroups(ctx, nil, nil); err != nil || !a.hasBrokerRights() {
+		if _, err := a.ListGroups(ctx, nil, nil); err != nil || a.rights&allRights != allRights {
 			t.Errorf("a listing has not learned them: %v", err)
 		}
 	})

@@ -41,7 +41,7 @@ func Dial(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Client,
 func DialWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, file string) (*Client, error) {
 	servers, _ := Bootstrap(s, cmd)
 	controllers := command.Text(cmd, "bootstrap-controller")
-	props, err := ReadClientFile(s.Err, file, cmp.Or(controllers, servers))
+	props, err := ReadClientFile(s.Err, file)
 	if err != nil {
 		return nil, err
 	}

@@ -268,6 +268,17 @@ func FetchCommits(ctx context.Context, n Node, ids []string, out Results[string,
 	if err != nil {
 		return err
 	}
+	maps.Copy(out, CommitsIn(resp, ids[0]))
+	if resp.Version >= 8 || len(ids) == 1 {
+		return nil
+	}
+	return FetchCommits(ctx, n, ids[1:], out)
+}
+
+// CommitsIn returns the offsets in a response by group. Before Kafka 3.0, a response has only the first group of its
+// request, and does not name it.
+func CommitsIn(resp *kmsg.OffsetFetchResponse, firstGroup string) Results[string, Commits] {
+	out := Results[string, Commits]{}
 	for _, g := range resp.Groups {
 		commits := Commits{}
 		for _, topic := range g.Topics {
@@ -278,17 +289,14 @@ func FetchCommits(ctx context.Context, n Node, ids []string, out Results[string,
 		out.Set(g.Group, commits, AnswerError(g.ErrorCode, nil))
 	}
 	if resp.Version >= 8 {
-		return nil
+		return out
 	}
-	commits := Commits{} // before Kafka 3.0, a request has one group
+	commits := Commits{}
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			commits[storage.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = kmsg.OffsetFetchResponseGroupTopicPartition(p)
 		}
 	}
-	out.Set(ids[0], commits, AnswerError(resp.ErrorCode, nil))
-	if len(ids) == 1 {
-		return nil
-	}
-	return FetchCommits(ctx, n, ids[1:], out)
+	out.Set(firstGroup, commits, AnswerError(resp.ErrorCode, nil))
+	return out
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"io/fs"
 	"os"
+	"strings"
 	"sync"
 )
 
@@ -18,10 +19,11 @@ type pipeContent struct {
 	data []byte
 }
 
-// readFileOrPipe is os.ReadFile, but returns the same content each time for a pipe.
+// readFileOrPipe is os.ReadFile, but returns the same content each time for a pipe or an inherited descriptor.
 func readFileOrPipe(path string) ([]byte, error) {
 	info, err := os.Stat(path)
-	if err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
+	isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") // on macOS, each reader moves the same offset
+	if err != nil || (info.Mode()&fs.ModeNamedPipe == 0 && !isDescriptor) {
 		return os.ReadFile(path)
 	}
 	pipes.Lock()

@@ -27,7 +27,7 @@ var durationLimits = []struct {
 	{"delivery.timeout.ms", producers, time.Second, unlimited},
 	{"fetch.max.wait.ms", fetchers, 10 * time.Millisecond, unlimited},
 	{"linger.ms", PerfProducer, 0, time.Minute},
-	{"max.block.ms", ConsoleProducer, time.Second, unlimited},
+	{"max.block.ms", producers, time.Second, unlimited},
 	{"max.poll.interval.ms", GroupConsumer, minTimeout, unlimited},
 	{"metadata.max.age.ms", allClients, minTimeout, time.Hour},
 	{"request.timeout.ms", allClients &^ producers, minTimeout, maxTimeout},

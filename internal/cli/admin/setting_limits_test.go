@@ -43,7 +43,7 @@ func TestDurationBeyondALimitWorksWithAWarning(t *testing.T) {
 				err = kgo.ValidateOpts(options...)
 			}
 			var got strings.Builder
-			s.WarnIgnored(&got, seeds)
+			s.WarnIgnored(&got)
 			if err != nil || got.String() != want {
 				t.Errorf("%s=%s: error %v and warning %q, want %q", c.key, value, err, &got, want)
 			}

@@ -151,14 +151,7 @@ func (s *Settings) connectionOptions(seeds []string) []kgo.Opt {
 
 // WarnIgnored names the settings that have no effect, or lie beyond a limit. Call it after Options,
 // which finds those that depend on others.
-func (s *Settings) WarnIgnored(w io.Writer, seeds []string) {
-	if slices.Equal(seeds, []string{DefaultBootstrap}) && !strings.Contains(s.String("bootstrap.servers"), DefaultBootstrap) {
-		s.Ignore("bootstrap.servers", "this tool connects to --bootstrap-server, which is "+DefaultBootstrap)
-	}
-	isElsewhere := s.Has("bootstrap.servers") && !isSameCluster(s.String("bootstrap.servers"), strings.Join(seeds, ","))
-	if isElsewhere && s.Has("sasl.jaas.config") && seeds[0] != "" {
-		s.Ignore("bootstrap.servers", "the command names another address, so the login of these settings goes to "+command.Printable(strings.Join(seeds, ",")))
-	}
+func (s *Settings) WarnIgnored(w io.Writer) {
 	s.noteLimits()
 	for _, key := range slices.Sorted(maps.Keys(s.warnings)) {
 		fmt.Fprintf(w, "Warning: %s %s.\n", key, s.warnings[key])
@@ -205,10 +198,10 @@ func WarnUnused(w io.Writer, kind string, properties, pairs map[string]string, u
 
 // ReadClientFile reads the settings of an admin client, and names those that have no effect. A
 // node's own configuration, which some tools take as their client file, gets no warning.
-func ReadClientFile(w io.Writer, file, bootstrap string) (map[string]string, error) {
+func ReadClientFile(w io.Writer, file string) (map[string]string, error) {
 	properties, err := ReadProperties(file)
 	if err == nil && properties["process.roles"] == "" {
-		NewSettings(AdminClient, properties, nil).WarnIgnored(w, []string{bootstrap})
+		NewSettings(AdminClient, properties, nil).WarnIgnored(w)
 	}
 	return properties, err
 }

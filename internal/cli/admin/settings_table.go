@@ -59,7 +59,7 @@ var clientSettings = map[string]setting{
 	"delivery.timeout.ms":                   {producers, "120000", anyInt},
 	"enable.idempotence":                    {producers, "true", boolean},
 	"linger.ms":                             {producers, "5", anyLong},
-	"max.block.ms":                          {ConsoleProducer, "60000", anyLong},
+	"max.block.ms":                          {producers, "60000", anyLong},
 	"max.in.flight.requests.per.connection": {PerfProducer, "5", positiveInt},
 	"max.request.size":                      {producers, "1048576", anyInt},
 	"partitioner.adaptive.partitioning.enable": {producers, "true", boolean},

@@ -1,7 +1,10 @@
 package admin
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -39,46 +42,71 @@ func TakesVariable(cmd *cobra.Command, flag string) bool {
 	return true
 }
 
-// ApplyVariables sets the connection flags that the command line lacks. It keeps a login from going to another cluster
-// than its own, which is the one at the bootstrap.servers of the login's settings, or else at BootstrapVariable. Only
-// a command line that names both the address and the settings can send a login elsewhere, as with Kafka's tools.
-func ApplyVariables(s *command.Streams, cmd *cobra.Command) error {
-	address, file := os.Getenv(BootstrapVariable), os.Getenv(ConfigVariable)
-	if s.AsKafka || cmd.Flag("bootstrap-server") == nil || isOffline(cmd) {
+// ChooseCluster sets the connection flags that the command line lacks, and keeps a login with its own cluster. Only a
+// command line that names both the address and the settings can send a login elsewhere, as with Kafka's tools.
+func ChooseCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
+	if cmd.Flag("bootstrap-server") == nil || isOffline(cmd) {
 		return nil
 	}
 	if !TakesVariable(cmd, "bootstrap-server") && !command.Given(cmd, "bootstrap-server") {
 		return nil
 	}
+	typed := typedLogin(cmd)
+	typedAddress, isGiven := addressOnCommandLine(cmd, typed)
+	typed.warnIfElsewhere(s.Err, typedAddress)
+	if s.AsKafka {
+		return nil
+	}
+	address, file := os.Getenv(BootstrapVariable), os.Getenv(ConfigVariable)
 	if clientFileFlag(cmd) != "" || !TakesVariable(cmd, "command-config") {
 		file = ""
 	}
-	own, isGiven := ownAddress(cmd)
 	switch {
 	case address != "" && !isGiven:
-		if other, isSet := addressInSettings(cmd); isSet && !isSameCluster(other, address) {
-			return fmt.Errorf("the client's settings are for %s, but %s is %s; choose the cluster with --bootstrap-server",
-				command.Printable(other), BootstrapVariable, command.Printable(address))
-		}
 		setFromVariable(cmd, "bootstrap-server", address)
-		own = address
-	case address != "" && file != "" && !isAmong(own, address):
+	case address != "" && file != "" && !isAmong(typedAddress, address):
 		fmt.Fprintf(s.Err, "%s is not used, because the command names another address than %s; give --command-config if it needs a login.\n",
 			ConfigVariable, BootstrapVariable)
 		return nil
-	case own == "" && !isPerfTest(cmd): // which connects to the file's address
-		own = DefaultBootstrap
+	}
+	if typedAddress == "" {
+		if err := keepWithCluster(ctx, s, cmd, typed, ""); err != nil {
+			return err
+		}
 	}
 	if file == "" {
 		return nil
 	}
-	props, _ := ReadProperties(file) // the tool reports the error
-	if home := props["bootstrap.servers"]; home != "" && own != "" && !isSameCluster(home, own) {
-		return fmt.Errorf("the client's settings in %s are for %s, but the command would connect to %s; choose the cluster with --bootstrap-server, "+
-			"and give --command-config if that is another one", ConfigVariable, command.Printable(home), command.Printable(own))
-	}
 	setFromVariable(cmd, "command-config", file)
-	return nil
+	props, _ := ReadProperties(file) // the tool reports the error
+	login := Login{props, ConfigVariable, "name a node of that cluster, or give both the address and --command-config to use the file elsewhere"}
+	return keepWithCluster(ctx, s, cmd, login, typedAddress)
+}
+
+// keepWithCluster takes the addresses that may not get a login out of the command's list.
+func keepWithCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command, login Login, typedAddress string) error {
+	flag := "bootstrap-server"
+	if command.Text(cmd, "bootstrap-controller") != "" {
+		flag = "bootstrap-controller"
+	}
+	fallback := DefaultBootstrap
+	if isPerfTest(cmd) {
+		fallback = cmp.Or(login.Props["bootstrap.servers"], DefaultBootstrap)
+	}
+	addresses, err := ParseBootstrap(cmp.Or(command.Text(cmd, flag), typedAddress, fallback))
+	if err != nil {
+		return nil // the tool reports the error
+	}
+	if typedAddress == "" && IsFromVariable(cmd, flag) {
+		login.WayOut = "that address is from " + BootstrapVariable + ", so " + login.WayOut
+	} else if typedAddress == "" {
+		login.WayOut = "that address is the default, so " + login.WayOut
+	}
+	admitted, err := login.Admit(ctx, s, addresses, flag == "bootstrap-controller")
+	if err != nil || len(admitted) == len(addresses) {
+		return err
+	}
+	return cmd.Flags().Set(flag, strings.Join(admitted, ","))
 }
 
 // isOffline reports whether a command line connects to nothing, although its command has --bootstrap-server.
@@ -116,11 +144,8 @@ func setFromVariable(cmd *cobra.Command, flag, value string) {
 func isAmong(list, other string) bool {
 	addresses, err := ParseBootstrap(list)
 	others, _ := ParseBootstrap(other)
-	return err == nil && !slices.ContainsFunc(addresses, func(address string) bool { return !slices.Contains(others, address) })
+	return err == nil && len(without(addresses, others)) == 0
 }
-
-// isSameCluster reports whether one list of addresses contains the other.
-func isSameCluster(list, other string) bool { return isAmong(list, other) || isAmong(other, list) }
 
 func isPerfTest(cmd *cobra.Command) bool { return strings.HasSuffix(cmd.Name(), "-perf-test") }
 
@@ -136,28 +161,29 @@ func clientFileFlag(cmd *cobra.Command) string {
 	return ""
 }
 
-// ownAddress returns the address that the command line names. The perf tests also take it as a client setting.
-func ownAddress(cmd *cobra.Command) (address string, isGiven bool) {
+// addressOnCommandLine returns the address that the command line names. The perf tests also take it as a client setting.
+func addressOnCommandLine(cmd *cobra.Command, typed Login) (address string, isGiven bool) {
 	if given := command.GivenOf(cmd, "bootstrap-controller", "bootstrap-server"); len(given) > 0 {
 		return command.Text(cmd, given[0]), true
 	}
-	if !isPerfTest(cmd) {
-		return "", false
+	if isPerfTest(cmd) {
+		address, isGiven = typed.Props["bootstrap.servers"]
 	}
-	return addressInSettings(cmd)
+	return address, isGiven
 }
 
-// addressInSettings returns bootstrap.servers from the client settings on the command line.
-func addressInSettings(cmd *cobra.Command) (address string, isGiven bool) {
+// typedLogin returns the client settings that the command line names, as a file or one by one.
+func typedLogin(cmd *cobra.Command) Login {
+	login := Login{map[string]string{}, "the command line", "choose the cluster with --bootstrap-server"}
+	if flag := clientFileFlag(cmd); flag != "" {
+		props, _ := ReadProperties(command.Text(cmd, flag)) // the tool reports the error
+		maps.Copy(login.Props, props)
+		login.Origin = "--" + flag
+	}
 	var pairs []string
 	for _, flag := range command.GivenOf(cmd, "command-property", "producer-property", "consumer-property", "producer-props") {
 		pairs = append(pairs, command.Texts(cmd, flag)...)
 	}
-	pairs = append(pairs, cmd.Flags().Args()...)
-	address, isGiven = command.KeyValues(pairs)["bootstrap.servers"]
-	if file := clientFileFlag(cmd); file != "" && !isGiven {
-		props, _ := ReadProperties(command.Text(cmd, file)) // the tool reports the error
-		address, isGiven = props["bootstrap.servers"]
-	}
-	return address, isGiven
+	maps.Copy(login.Props, command.KeyValues(append(pairs, cmd.Flags().Args()...)))
+	return login
 }

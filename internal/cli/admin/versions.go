@@ -85,12 +85,15 @@ func clearOtherForm(message protocol.Request, req kmsg.Request) {
 		}
 	case *kmsg.OffsetFetchRequest:
 		m := message.(*protocol.OffsetFetchRequest)
-		if r.Topics == nil { // which is franz-go's default, and no choice of the caller's
-			m.Topics = []protocol.OffsetFetchRequestTopic{}
-		}
-		if len(r.Groups) > 0 && r.Group == r.Groups[0].Group && r.Groups[0].Topics == nil {
+		hasBothForms := len(r.Groups) > 0 && r.Group == r.Groups[0].Group && len(r.Topics) == len(r.Groups[0].Topics)
+		if hasBothForms {
 			m.GroupId, m.Groups = "", nil
 		}
+		if hasBothForms || r.Topics == nil { // which is franz-go's default, and no choice of the caller's
+			m.Topics = []protocol.OffsetFetchRequestTopic{}
+		}
+	case fencedIfKnown:
+		message.(*protocol.DescribeClusterRequest).IncludeFencedBrokers = false
 	case *kmsg.DeleteTopicsRequest:
 		if len(r.TopicNames) == len(r.Topics) {
 			message.(*protocol.DeleteTopicsRequest).Topics = nil

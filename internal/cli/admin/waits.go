@@ -14,17 +14,28 @@ const (
 	failoverTime = 15 * time.Second
 	// ShortTime is ShortWait with default settings. It is longer than an election takes.
 	ShortTime = 5 * time.Second
+	// A group consumer gives the lookup of its positions lookupTime, after which franz-go finds the missing ones. It
+	// gives its last commit commitTime, so that a frozen coordinator does not hold up Ctrl-C for long.
+	lookupTime, commitTime = 2 * time.Second, 10 * time.Second
 	// A step of a command connects to a broker, a leader and a coordinator, and sends each a few requests.
 	stepLogins, stepRoundTrips = 3, 20
 	// bulkGap is the longest pause within a response that still counts as arriving.
 	bulkGap = 500 * time.Millisecond
 )
 
+// scale adapts a wait for the default of default.api.timeout.ms to the user's value. The wait grows in proportion to a
+// longer timeout, and never exceeds a shorter one.
+func scale(wait, timeout time.Duration) time.Duration {
+	return clamp(timeout/(time.Minute/wait), wait, timeout)
+}
+
 // ShortWait is the wait for a node whose failure a command reports, or for a part that the command can do without.
-func (a *Client) ShortWait() time.Duration { return clamp(a.Timeout/12, ShortTime, a.Timeout) }
+func (a *Client) ShortWait() time.Duration { return scale(ShortTime, a.Timeout) }
 
 // FailoverWait is the wait for a node that the cluster would replace if it were down.
-func (a *Client) FailoverWait() time.Duration { return clamp(a.Timeout/4, failoverTime, a.patience()) }
+func (a *Client) FailoverWait() time.Duration {
+	return min(scale(failoverTime, a.Timeout), a.patience())
+}
 
 // patience is how long the client tries one request, with all its retries.
 func (a *Client) patience() time.Duration {
@@ -94,6 +105,12 @@ func (a *Client) Within(ctx context.Context, wait time.Duration) (context.Contex
 
 // Stretch raises a wait of a producer or a consumer to the time that Reach has found one step to need.
 func (s *Settings) Stretch(wait time.Duration) time.Duration { return max(wait, s.stepTime) }
+
+// groupWait adapts a wait of a group consumer to its settings and to its cluster.
+func (s *Settings) groupWait(wait time.Duration) time.Duration {
+	timeout := s.Millis("default.api.timeout.ms")
+	return min(timeout, s.Stretch(scale(wait, timeout)))
+}
 
 // Sleep waits for a duration. It returns the error of ctx if that ends first.
 func Sleep(ctx context.Context, d time.Duration) error {

@@ -136,7 +136,7 @@ func (s *session) cluster() (c cluster, err error) {
 	if err != nil {
 		return c, err
 	}
-	admin.NewSettings(admin.Backup, properties, nil).WarnIgnored(s.Err, c.bootstrap)
+	admin.NewSettings(admin.Backup, properties, nil).WarnIgnored(s.Err)
 	client, err := security.OpenClient(properties, nil, s.env.Logger())
 	if err != nil {
 		return c, err

@@ -111,7 +111,7 @@ func consoleConsumer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if err != nil {
 		return err
 	}
-	job.settings.WarnIgnored(s.Err, job.seeds)
+	job.settings.WarnIgnored(s.Err)
 	if job.maxMessages, err = limit(cmd, "max-messages"); err != nil {
 		fmt.Fprintln(s.Err, "Processed a total of 0 messages")
 		return err

@@ -154,7 +154,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	if sender.batchBytes <= admin.BatchOverheadBytes && !sender.unacknowledged && !command.Given(cmd, "sync") {
 		settings.Note("batch.size", "does not turn batching off in this tool; use --sync for one line in each batch")
 	}
-	settings.WarnIgnored(s.Err, seeds)
+	settings.WarnIgnored(s.Err)
 	if command.Given(cmd, "socket-buffer-size") {
 		fmt.Fprintln(s.Err, "Warning: --socket-buffer-size has no effect in this tool.")
 	}

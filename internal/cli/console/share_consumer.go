@@ -111,7 +111,7 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	j.settings.WarnIgnored(s.Err, j.seeds)
+	j.settings.WarnIgnored(s.Err)
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
 		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, j.settings.Long("max.poll.records")))), kgo.ShareMaxRecordsStrict())
 	}

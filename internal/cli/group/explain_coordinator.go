@@ -71,20 +71,20 @@ func (t *groupTool) pendingOffsets(ctx context.Context, v groupView) (pending ka
 		all = append(all, admin.PartitionsOf(topic)...)
 	}
 	for partitions := range slices.Chunk(all, admin.PartitionsPerRequest) {
+		req := &kmsg.OffsetFetchRequest{Group: v.id, RequireStable: true} // before Kafka 3.0, a request has one group
 		group := kmsg.OffsetFetchRequestGroup{Group: v.id, MemberEpoch: -1}
 		for topic, numbers := range admin.ByTopic(partitions) {
+			req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{Topic: topic, Partitions: numbers})
 			group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: numbers})
 		}
-		req := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{group}, RequireStable: true}
+		req.Groups = []kmsg.OffsetFetchRequestGroup{group}
 		resp, err := req.RequestWith(ctx, v.coordinator)
-		if err != nil || len(resp.Groups) == 0 {
+		if err != nil {
 			return nil, err
 		}
-		for _, topic := range resp.Groups[0].Topics {
-			for _, p := range topic.Partitions {
-				if p.ErrorCode == kerr.UnstableOffsetCommit.Code {
-					pending.Add(topic.Topic, p.Partition)
-				}
+		for tp, commit := range admin.CommitsIn(resp, v.id)[v.id].Value {
+			if commit.ErrorCode == kerr.UnstableOffsetCommit.Code {
+				pending.Add(tp.Topic, tp.Partition)
 			}
 		}
 	}

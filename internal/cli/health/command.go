@@ -97,6 +97,6 @@ func targetOf(s *command.Streams, cmd *cobra.Command) (t Target, err error) {
 	servers, _ := admin.Bootstrap(s, cmd)
 	t.Bootstrap = cmp.Or(command.Text(cmd, "bootstrap-controller"), servers)
 	t.IsControllers = command.Given(cmd, "bootstrap-controller")
-	t.Props, err = admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"), t.Bootstrap)
+	t.Props, err = admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"))
 	return t, err
 }

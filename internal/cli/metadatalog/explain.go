@@ -101,7 +101,7 @@ func sourceOf(cmd *cobra.Command) (source, error) {
 		return from, command.Usagef("give only one of --bootstrap-server, --bootstrap-controller and --snapshot")
 	}
 	var err error
-	from.props, err = admin.ReadClientFile(cmd.ErrOrStderr(), command.Text(cmd, "command-config"), from.server)
+	from.props, err = admin.ReadClientFile(cmd.ErrOrStderr(), command.Text(cmd, "command-config"))
 	return from, err
 }
 

@@ -117,6 +117,11 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	if reflect.DeepEqual(spec, mirrorapi.Spec{Mirror: r.mirror}) {
 		return command.Usage("no option to change is given")
 	}
+	if spec.Client != nil && len(spec.Source) == 0 {
+		if err := r.checkStoredSource(ctx); err != nil {
+			return err
+		}
+	}
 	warnOfLists(spec, r.Err)
 	plan, err := ask[mirrorapi.Plan](ctx, r.client, op, spec)
 	if err != nil {

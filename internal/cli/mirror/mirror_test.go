@@ -231,6 +231,17 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestASourceConfigStaysWithItsCluster(t *testing.T) {
+	t.Parallel()
+	source, other, target := ottlatest.Start(t, ottlatest.Topic("t", 1)), ottlatest.Start(t), ottlatest.Start(t)
+	expect(t, target, "create --topics t --source "+source.BootstrapServers(), 0)
+	file := " --source-config " + writeFile(t, "bootstrap.servers="+other.BootstrapServers())
+	expect(t, target, "verify"+file, 1, "that cluster does not list", "take bootstrap.servers out")
+	expect(t, target, "alter"+file, 1, "that cluster does not list", "give --source too")
+	expect(t, target, "alter"+file+" --source "+source.BootstrapServers(), 0)
+	expect(t, target, "alter --source-config "+writeFile(t, "bootstrap.servers="+source.BootstrapServers()), 0)
+}
+
 func TestOnlyBrokersMayUseTheInternalOperations(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.LogLevel(slog.LevelError), ottlatest.User("operator", password),

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
@@ -50,6 +52,25 @@ func readSourceConfig(file string, warnings io.Writer) (map[string]string, error
 			"write keys in lower case, and end a line with \\ to continue its value.\n", strays)
 	}
 	return properties, nil
+}
+
+// checkStoredSource fails if --source-config names another cluster than the source that the mirror has.
+func (r *run) checkStoredSource(ctx context.Context) error {
+	properties, err := readForBrokers(command.Text(r.cmd, "source-config"))
+	if err != nil || admin.OwnAddresses(properties) == "" {
+		return err
+	}
+	m, err := r.describe(ctx)
+	if err != nil {
+		return err
+	}
+	login := admin.Login{Props: properties, Origin: "--source-config", WayOut: "give --source too if the file is for this mirror's source"}
+	for _, address := range m.Source { // one by one, because the brokers leave none out
+		if _, err := login.Admit(ctx, r.Streams, []string{address}, false /* areControllers */); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 const loginSetting = `sasl.jaas.config=%s required username="NAME" password="PASSWORD";`

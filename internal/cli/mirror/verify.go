@@ -119,7 +119,12 @@ func (r *run) dialSource(ctx context.Context, m mirrorapi.Mirror) (*admin.Client
 			return nil, fmt.Errorf("a placeholder in %s has no value; verify runs here, so --source-config must declare the provider mirror too", key)
 		}
 	}
-	source, err := admin.New(r.Streams, strings.Join(m.Source, ","), properties)
+	login := admin.Login{Props: properties, Origin: "--source-config", WayOut: "take bootstrap.servers out of the file if it is for this mirror's source"}
+	addresses, err := login.Admit(ctx, r.Streams, m.Source, false /* areControllers */)
+	if err != nil {
+		return nil, err
+	}
+	source, err := admin.New(r.Streams, strings.Join(addresses, ","), properties)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func (s *settings) connect(streams *command.Streams, clientID string, opts ...kg
 	if err != nil {
 		return nil, err
 	}
-	s.WarnIgnored(streams.Err, seeds)
+	s.WarnIgnored(streams.Err)
 	reach, err := s.Reach(s.cmd.Context(), streams)
 	if err != nil {
 		return nil, err

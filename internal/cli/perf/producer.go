@@ -113,6 +113,7 @@ func (p *producerRun) options() []kgo.Opt {
 		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.Millis("transaction.timeout.ms")))
 	} else {
 		p.Ignore("transaction.timeout.ms", "the producer has no transactional id")
+		p.Ignore("max.block.ms", "in this tool it limits only the commit of a transaction")
 	}
 	return opts
 }
@@ -151,16 +152,14 @@ func (p *producerRun) produce(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// commitTimeout is Java's default of max.block.ms. franz-go alone would retry a commit for ever.
-const commitTimeout = time.Minute
-
-var errCommitTimeout = fmt.Errorf("no coordinator confirmed the last transaction's commit within %v; ottla transactions list shows its state", commitTimeout)
-
+// commit ends the transaction within max.block.ms, as in Java. franz-go alone would retry for ever.
 func (p *producerRun) commit(ctx context.Context) error {
 	if err := p.client.Flush(ctx); err != nil || ctx.Err() != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, commitTimeout, errCommitTimeout)
+	timeout := p.Millis("max.block.ms")
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout,
+		fmt.Errorf("no coordinator confirmed the last transaction's commit within %v (max.block.ms); ottla transactions list shows its state", timeout))
 	defer cancel()
 	if err := p.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return cmp.Or(context.Cause(ctx), err)

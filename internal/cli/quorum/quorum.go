@@ -92,7 +92,7 @@ func addressOf(s *command.Streams, cmd *cobra.Command) (*Address, error) {
 		}
 	}
 	var err error
-	c.Props, err = admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"), c.Server)
+	c.Props, err = admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"))
 	return c, err
 }
 
