@@ -62,20 +62,21 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 		return err
 	}
 	name := [...]string{Groups: "__consumer_offsets", Transactions: "__transaction_state"}[kind]
-	isAdmin, err := a.isKnownAdmin(ctx)
+	isAdmin, err := a.isPlainAdmin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var inventsIDs bool
 	var asking sync.WaitGroup
-	if isAdmin {
+	asksEarly := isAdmin || a.hasReachedOttla() // which audits no question about rights
+	if asksEarly {
 		asking.Go(func() { inventsIDs = a.mayInventIDs(ctx, kind) }) // in the same round trip as the topic
 	}
 	topic, err := a.DescribeIfVisible(ctx, name)
 	asking.Wait()
 	switch {
 	case err == nil:
-		if !isAdmin {
+		if !asksEarly {
 			inventsIDs = a.mayInventIDs(ctx, kind)
 		}
 		err = a.listByPartition(ctx, kind, topic, inventsIDs, collect)

@@ -39,19 +39,20 @@ func (a *Client) isAdmin(ctx context.Context) (bool, error) {
 	return a.rights&allRights == allRights, nil
 }
 
-// isKnownAdmin is isAdmin, but does not ask a secured cluster of Kafka, which may log the question as a denial.
-func (a *Client) isKnownAdmin(ctx context.Context) (bool, error) {
-	if a.settings.Is("security.protocol", "PLAINTEXT") { // so there is hardly an authorizer
+// isPlainAdmin connects, and is isAdmin for a client without TLS or SASL, whose cluster hardly has an authorizer. It
+// does not ask a secured cluster, because Kafka may log the question as a denial.
+func (a *Client) isPlainAdmin(ctx context.Context) (bool, error) {
+	if a.settings.Is("security.protocol", "PLAINTEXT") {
 		return a.isAdmin(ctx)
 	}
 	_, err := a.Connect(ctx)
+	return false, err
+}
+
+func (a *Client) hasReachedOttla() bool {
 	a.mu.Lock()
-	isOttla := a.isOttla
-	a.mu.Unlock()
-	if err != nil || !isOttla {
-		return false, err
-	}
-	return a.isAdmin(ctx)
+	defer a.mu.Unlock()
+	return a.isOttla
 }
 
 // mayInventIDs reports whether the user may describe ids that do not exist. An ACL can grant allRights without that, and
@@ -68,11 +69,17 @@ func (a *Client) mayInventIDs(ctx context.Context, kind CoordinatorType) bool {
 // DescribeIfVisible describes a topic without causing a denial: a listing of all topics just omits the forbidden ones.
 // A topic that is missing from that listing may exist, so its error is TOPIC_AUTHORIZATION_FAILED.
 func (a *Client) DescribeIfVisible(ctx context.Context, name string) (none kmsg.MetadataResponseTopic, _ error) {
-	isAdmin, err := a.isKnownAdmin(ctx)
+	isVisible, err := a.isPlainAdmin(ctx)
+	if err == nil && !isVisible && a.hasReachedOttla() {
+		isVisible, err = a.isListed(ctx, name)
+		if err == nil && !isVisible {
+			err = AnswerError(kerr.TopicAuthorizationFailed.Code, nil)
+		}
+	}
 	if err != nil {
 		return none, err
 	}
-	if isAdmin {
+	if isVisible {
 		return a.DescribeTopics(ctx, []string{name}).Get(name)
 	}
 	topics, err := a.Topics(ctx)
@@ -80,4 +87,11 @@ func (a *Client) DescribeIfVisible(ctx context.Context, name string) (none kmsg.
 		return topics[i], AnswerError(topics[i].ErrorCode, nil)
 	}
 	return none, cmp.Or(err, AnswerError(kerr.TopicAuthorizationFailed.Code, nil))
+}
+
+// isListed asks a broker of Ottla for one partition of the listing of all topics, starting at a name.
+func (a *Client) isListed(ctx context.Context, name string) (bool, error) {
+	req := &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 1, Cursor: &kmsg.DescribeTopicPartitionsRequestCursor{Topic: name}}
+	resp, err := req.RequestWith(ctx, a)
+	return err == nil && len(resp.Topics) > 0 && *cmp.Or(resp.Topics[0].Topic, new("")) == name, err
 }
