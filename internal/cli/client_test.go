@@ -164,7 +164,8 @@ func TestALoginGoesOnlyToTheNodesOfItsCluster(t *testing.T) {
 	}()
 	login, err := os.ReadFile(loginFile(t, "shop", "secret"))
 	needs(t, err)
-	first, second, other := own.Addrs()[0], own.Addrs()[1], stranger.Addr().String()
+	first, second := own.Addrs()[0], own.Addrs()[1]
+	other := stranger.Addr().String()
 	file := settingsFile(t, string(login)+"default.api.timeout.ms=5000\nbootstrap.servers="+first)
 	const refused = `settings in \S+ are for \S+ and that cluster does not list`
 	expectResult(t, "ottla topics --list --command-config "+file, 1, refused+` localhost:9092; that address is the default`)

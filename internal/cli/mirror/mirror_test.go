@@ -233,7 +233,8 @@ func TestRefusals(t *testing.T) {
 
 func TestASourceConfigStaysWithItsCluster(t *testing.T) {
 	t.Parallel()
-	source, other, target := ottlatest.Start(t, ottlatest.Topic("t", 1)), ottlatest.Start(t), ottlatest.Start(t)
+	source := ottlatest.Start(t, ottlatest.Topic("t", 1))
+	other, target := ottlatest.Start(t), ottlatest.Start(t)
 	expect(t, target, "create --topics t --source "+source.BootstrapServers(), 0)
 	file := " --source-config " + writeFile(t, "bootstrap.servers="+other.BootstrapServers())
 	expect(t, target, "verify"+file, 1, "that cluster does not list", "take bootstrap.servers out")
