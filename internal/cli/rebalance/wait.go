@@ -89,6 +89,7 @@ type watch struct {
 	lowest, previous int64
 	moves            int  // that ran when the window began
 	written          bool // a source has grown since progressed
+	copied           bool // so has a copy
 	told             bool
 	sawThrottles     bool // the last look found all of them set
 	downSince        map[int32]time.Time
@@ -101,6 +102,7 @@ func (w *watch) observe(now map[transfer]sizes) (left int64) {
 		if was, ok := w.last[t]; ok {
 			written := max(0, is.source-was.source)
 			w.backlog, w.written = w.backlog+written-max(0, is.copy-was.copy), w.written || written > 0
+			w.copied = w.copied || is.copy > was.copy
 		}
 	}
 	w.last = now
@@ -122,6 +124,7 @@ func (w *watch) stalled(moves int, window time.Duration) bool {
 	w.restart(moves)
 	if w.previous = lowest; progress {
 		w.progressed, w.written = time.Now(), false
+		w.copied = false
 	}
 	return !progress
 }
@@ -195,9 +198,9 @@ func (r *run) stranded(w *watch, batch []flight) (stranded []flight, waiting boo
 }
 
 // handleStall deals with a window without progress. If producers write to the moving partitions, the
-// throttle is the likely cause, and the default one doubles.
+// throttle is the likely cause, and the default one doubles. It is not the cause if nothing is copied at all.
 func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left int64) error {
-	expired, outrun := time.Since(w.progressed) > r.stallTimeout, r.throttle != noThrottle && w.written
+	expired, outrun := time.Since(w.progressed) > r.stallTimeout, r.throttle != noThrottle && w.written && w.copied
 	names := some(batch, func(f flight) string { return f.String() })
 	switch {
 	case expired && outrun:
@@ -215,6 +218,7 @@ func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left in
 		if raised {
 			r.warn("The moves do not gain on their producers, so the throttle rises to %s/s.", size(r.throttle))
 			r.raises, w.progressed = r.raises+1, time.Now()
+			w.copied = false
 			w.restart(len(batch))
 		}
 		if raised || err != nil {
