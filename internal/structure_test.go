@@ -192,7 +192,7 @@ cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/dump < cli/console;
-cli/admin, observe/diagnosis < cli/health;
+observe/diagnosis < cli/group < cli/health;
 cli/quorum, cli/dump, cli/group, cli/health < cli/metadatalog;
 broker/lifecycle, config, metadata < strimzi;
 cli/nodes, cluster, strimzi, raft/recovery < cli/serve < cli/migrate < cli;

@@ -328,6 +328,14 @@ groups:
           summary: "New connections to {{ $labels.instance }} wait at its connection limit."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconnectionlimit
 
+      - alert: OttlaClientsRefused
+        expr: rate(ottla_refusals_total{reason!="throttled"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing clients with {{ $labels.reason }}."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaclientsrefused
+
       - alert: OttlaMemoryLimit
         expr: ottla_conditions{kind="memory_limit"} > 0
         for: 5m

@@ -273,8 +273,8 @@ func TestHealthShowsClientFailuresOnlyToAdministrators(t *testing.T) {
 	awaitResult(t, "configs --alter --user root --add-config producer_byte_rate=290"+root, 0, "")
 	poll.Until(t, time.Minute, "a rejected and throttled producer", func() bool {
 		typed(t, "ottla producer-perf-test --topic orders --num-records 1 --record-size 3000 --throughput -1"+root)
-		out := awaitResult(t, "health"+root, 0, `^Healthy.*denied (?i:describe on topic):orders to User:watcher`)
-		return strings.Contains(out, "MESSAGE_TOO_LARGE") && strings.Contains(out, "delayed Produce")
+		out := awaitResult(t, "health"+root, 0, `as User:watcher.*no ACL allows (?i:describe on topic):orders`)
+		return strings.Contains(out, "MESSAGE_TOO_LARGE") && strings.Contains(out, "A quota")
 	})
-	awaitResult(t, "health"+watcher, 0, noFindings)
+	awaitResult(t, "health"+watcher, 0, `^Healthy[^\n]*\nNot checked: the clients' failures, which need Alter on the cluster.\nIf one application[^\n]*\n$`)
 }

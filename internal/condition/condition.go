@@ -31,8 +31,8 @@ type key struct {
 	subject Subject
 }
 
-// Set holds the conditions of one node. A nil Set discards them, so that a component can be tested
-// without one.
+// Set holds the conditions and the table of refusals of one node. A nil Set discards both, so that a
+// component can be tested without one.
 type Set struct {
 	now func() time.Time
 
@@ -40,12 +40,12 @@ type Set struct {
 	active map[key]Condition
 	raised map[Kind]int64 // since the node started
 
-	setbacks map[SetbackKind]map[string]Setback // by subject
+	refusals *refusalTable // has its own lock, because clients decide how often it is taken
 }
 
-// NewSet returns an empty Set that takes the start time of each condition from now.
+// NewSet returns an empty Set that reads the time from now.
 func NewSet(now func() time.Time) *Set {
-	return &Set{now: now, active: map[key]Condition{}, raised: map[Kind]int64{}, setbacks: map[SetbackKind]map[string]Setback{}}
+	return &Set{now: now, active: map[key]Condition{}, raised: map[Kind]int64{}, refusals: newRefusalTable()}
 }
 
 // Raise adds a condition, or updates the detail of one that is already active. It reports whether

@@ -1,8 +1,9 @@
-// Package condition owns the list of what is wrong on one node right now: a stalled disk, a damaged
-// replica, a suspended deletion. docs/runbooks.md describes each kind for operators.
+// Package condition owns what one node knows to be wrong, and the report in which it tells a tool or another node.
+// A condition is a fault of the node that lasts, such as a stalled disk or a damaged replica. docs/runbooks.md
+// describes each kind for operators. The table of refusals counts the requests and connections that have failed.
 //
 // Called from any goroutine. The mechanism that detects a fault raises its condition, and clears it
-// when the fault ends. Metrics, the console and `ottla explain` read the list.
+// when the fault ends. The server feeds the table. Metrics, the console and `ottla health` read both.
 //
-// Never logs, decides or waits: its lock is held only to update or copy the list.
+// Never logs or waits: its locks are held only to update or copy its lists.
 package condition

@@ -48,7 +48,7 @@ var Kinds = []Description{
 	{
 		Kind:    AwaitingReplicas,
 		Summary: "No replica is known to be complete, so the controller waits to compare the logs",
-		Remedy:  "Start the missing brokers, or request an unclean election to take the best log that is online",
+		Remedy:  "Start the missing brokers. If they are lost for good, an unclean election takes the best log that is online, and gives up the records that this log lacks",
 	},
 	{
 		Kind:    DamagedReplica,

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Tag is the private tagged field of DescribeCluster that asks for a node's conditions in the request,
@@ -13,24 +14,77 @@ const Tag = 20308
 // maxPerKind bounds the conditions of one kind in a Report.
 const maxPerKind = 100
 
-// Report is a node's conditions as a tool or another node's console receives them.
+// Report is what a node tells a tool, or another node's console, about its faults and those of its clients.
 type Report struct {
 	Conditions []Condition `json:",omitempty"`
-	// Omitted counts, by kind, the conditions that did not fit.
+	// Omitted counts, by kind, the conditions that were left out because a kind had more than maxPerKind.
 	Omitted map[Kind]int `json:",omitempty"`
 	// Denied is set if the client may not see the conditions.
 	Denied bool `json:",omitempty"`
-	// Releases before 0.10.0 send neither of these.
+	// Releases before 0.10.0 send neither Setbacks nor Identity.
 	Setbacks []Setback `json:",omitempty"`
 	Identity *Identity `json:",omitempty"`
+
+	// Releases before 0.11.0 send none of the remaining fields. Time is the node's clock, by which the rows are dated.
+	Time time.Time `json:",omitzero"`
+	// Clients is nil if the reader is no administrator.
+	Clients *Clients `json:",omitempty"`
+	// Layout and Groups are nil unless the Query has asked for them.
+	Layout *Layout      `json:",omitempty"`
+	Groups *GroupSurvey `json:",omitempty"`
 }
 
-// Identity says who a node is, and which quorum it follows. A node knows that without any metadata.
+// Query selects the parts of a Report that cost more to make. A tool sends it as the value of the request's Tag.
+type Query struct {
+	Layout bool `json:",omitempty"`
+	// Groups asks only for the groups that make no progress. Group asks only for the group with that id, whatever its state.
+	Groups bool   `json:",omitempty"`
+	Group  string `json:",omitempty"`
+	// Silent lists the brokers that have not responded to the tool. A survey of groups does not wait for them.
+	Silent []int32 `json:",omitempty"`
+}
+
+// Encode returns the query as JSON.
+func (q Query) Encode() []byte {
+	b, _ := json.Marshal(q) // every field has an encoding
+	return b
+}
+
+// Clients is the part of a Report that names clients.
+type Clients struct {
+	Refusals []Refusal `json:",omitempty"`
+	// Holders lists the clients with the most connections, if the node is at a limit on connections.
+	Holders []Holder `json:",omitempty"`
+}
+
+// Holder is a client with its number of open connections. Client and User are empty if it has sent no request.
+type Holder struct {
+	Client, User, Address, Listener string
+	Connections                     int
+}
+
+// Layout is what a broker's metadata says about all brokers, beyond what a client learns through its own listener.
+type Layout struct {
+	Endpoints []Endpoint
+	// Emptied lists the fenced brokers that have no replica, in a cluster that has partitions.
+	Emptied []int32 `json:",omitempty"`
+	// AreControllersOpen is set if the controllers' listener has neither TLS nor SASL.
+	AreControllersOpen bool `json:",omitempty"`
+}
+
+// Endpoint is an address that a broker advertises.
+type Endpoint struct {
+	Broker            int32
+	Listener, Address string
+	IsOpen            bool `json:",omitempty"` // the listener has neither TLS nor SASL
+}
+
+// Identity says who a node is, and which quorum it follows. A node can report its identity even if it has no metadata.
 type Identity struct {
 	NodeID        int32
 	ClusterID     string
-	Leader, Epoch int32            // Leader is -1 without one
-	Voters        map[int32]string // their addresses
+	Leader, Epoch int32            // Leader is -1 if the node knows no leader
+	Voters        map[int32]string // the address of each voter, by node id
 	Controllers   []string         // controller.quorum.bootstrap.servers
 }
 

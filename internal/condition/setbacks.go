@@ -3,118 +3,97 @@ package condition
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
-// SetbackKind says how a request has failed.
-type SetbackKind string
-
-// The setbacks between nodes. The subject of a denial is a principal, and that of the others a peer's address.
+// The reasons of the rows that are about the cluster's own nodes. Such a row is called a setback.
 const (
-	DeniedClusterAction SetbackKind = "denied_cluster_action"
-	DeniedBeforeACLs    SetbackKind = "denied_before_acls"
-	LoginFailed         SetbackKind = "login_failed"
-	ConnectFailed       SetbackKind = "connect_failed"
+	DeniedClusterAction Reason = "denied_cluster_action" // this node has denied ClusterAction to the row's User
+	DeniedBeforeACLs    Reason = "denied_before_acls"    // it has no ACLs yet, and has disconnected that User
+	LoginFailed         Reason = "login_failed"          // its own login at the row's Address has failed
+	ConnectFailed       Reason = "connect_failed"        // it cannot connect to that Address
+	UncleanRestart      Reason = "unclean_restart"       // the broker whose id is in Address has registered after a crash
 )
 
-// The setbacks of clients, which a node notes when it logs them. The subject says who and what.
-const (
-	ClientDenied    SetbackKind = "client_denied"
-	ClientRejected  SetbackKind = "client_rejected"
-	ClientThrottled SetbackKind = "client_throttled"
-)
-
-func (k SetbackKind) isOfClient() bool {
-	return k == ClientDenied || k == ClientRejected || k == ClientThrottled
+// setbackLifetimes says how long each setback outlives its last failure. A node repeats a refused request within
+// seconds, but one attempt to connect can take 30 s to fail.
+var setbackLifetimes = map[Reason]time.Duration{
+	DeniedClusterAction: 15 * time.Second, DeniedBeforeACLs: 15 * time.Second, LoginFailed: 15 * time.Second,
+	ConnectFailed: 2 * time.Minute, UncleanRestart: refusalLifetime,
 }
 
-func (k SetbackKind) lifetime() time.Duration {
-	if k.isOfClient() {
-		return clientSetbackLifetime
-	}
-	return setbackLifetime
-}
+// minRepeats is how often a denial or a failed login must occur to be a setback. A tool's single attempt is none.
+const minRepeats = 3
 
-const (
-	// clientSetbackLifetime is longer than the pause between two log lines about a client.
-	clientSetbackLifetime = 2 * time.Minute
-	// setbackLifetime is longer than the pauses between a node's retries.
-	setbackLifetime = 15 * time.Second
-	// minRepeats leaves out the single attempt of a tool.
-	minRepeats         = 3
-	maxSetbacksPerKind = 16
-)
+func (r *Refusal) isSetback() bool { return setbackLifetimes[r.Reason] != 0 }
 
-// Setback is a failure of a moment ago. Unlike a condition, it proves no fault,
-// because a client or a restart can cause it. It can explain a fault that is seen elsewhere.
+// Setback is a row about nodes, in the form that tools have read since 0.10.0. Unlike a condition, it proves no fault,
+// because a restart can cause it. It can explain a fault that is seen elsewhere.
 type Setback struct {
-	Kind    SetbackKind
-	Subject string
+	Kind    Reason
+	Subject string // the row's User or Address
 	Detail  string `json:",omitempty"`
-
-	count int
-	last  time.Time
+	// Release 0.10.0 sends no count and no times.
+	Count       int64     `json:",omitempty"`
+	First, Last time.Time `json:",omitzero"`
 }
 
-// NoteSetback records one failure. It expires by itself.
-func (s *Set) NoteSetback(kind SetbackKind, subject, detail string) {
-	if s == nil {
-		return
+// Setbacks returns the current setbacks, sorted by kind and subject.
+func (s *Set) Setbacks() (all []Setback) {
+	isRepeated := func(r *Refusal) bool {
+		return r.Count >= minRepeats || r.Reason == ConnectFailed || r.Reason == UncleanRestart
 	}
-	subject = fmt.Sprintf("%.300s", subject)
-	now := s.now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.setbacks[kind] == nil {
-		s.setbacks[kind] = map[string]Setback{}
+	for _, r := range s.reportedRows(func(r *Refusal) bool { return r.isSetback() && !r.IsSummary && isRepeated(r) }) {
+		all = append(all, Setback{Kind: r.Reason, Subject: cmp.Or(r.User, r.Address), Detail: r.Detail, Count: r.Count, First: r.First, Last: r.Last})
 	}
-	ofKind := s.setbacks[kind]
-	maps.DeleteFunc(ofKind, func(_ string, b Setback) bool { return now.Sub(b.last) > kind.lifetime() })
-	if before, isKnown := ofKind[subject]; isKnown || len(ofKind) < maxSetbacksPerKind {
-		ofKind[subject] = Setback{kind, subject, fmt.Sprintf("%.300s", detail), before.count + 1, now}
-	}
+	return all
 }
 
-// Reached forgets the failures to connect to an address.
+// Reached forgets this node's failures to connect to an address, or to log in there.
 func (s *Set) Reached(address string) {
 	if s == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.setbacks[LoginFailed], address)
-	delete(s.setbacks[ConnectFailed], address)
+	s.refusals.mu.Lock()
+	defer s.refusals.mu.Unlock()
+	s.refusals.remove(Case{Reason: LoginFailed, Address: address})
+	s.refusals.remove(Case{Reason: ConnectFailed, Address: address})
 }
 
-// Setbacks returns the current setbacks between nodes, sorted by kind and subject.
-func (s *Set) Setbacks() []Setback {
-	// An attempt to connect can take many seconds to fail, and only a node makes it.
-	return s.currentSetbacks(func(b Setback) bool {
-		return !b.Kind.isOfClient() && (b.count >= minRepeats || b.Kind == ConnectFailed)
-	})
-}
+// The kinds under which release 0.10.0 lists the failures of clients among the setbacks.
+const (
+	ClientDenied    Reason = "client_denied"
+	ClientRejected  Reason = "client_rejected"
+	ClientThrottled Reason = "client_throttled"
+)
 
-// ClientSetbacks returns those of clients. They name users, topics and groups, so only administrators may see them.
-func (s *Set) ClientSetbacks() []Setback {
-	return s.currentSetbacks(func(b Setback) bool { return b.Kind.isOfClient() })
-}
-
-func (s *Set) currentSetbacks(selected func(Setback) bool) (all []Setback) {
-	if s == nil {
-		return nil
+// ClientKind sorts a reason into ClientDenied, ClientThrottled or ClientRejected.
+func (r Reason) ClientKind() Reason {
+	switch {
+	case strings.HasSuffix(string(r), "_AUTHORIZATION_FAILED"):
+		return ClientDenied
+	case r == Throttled:
+		return ClientThrottled
 	}
-	now := s.now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, ofKind := range s.setbacks {
-		for _, b := range ofKind {
-			if selected(b) && now.Sub(b.last) <= b.Kind.lifetime() {
-				all = append(all, b)
-			}
+	return ClientRejected
+}
+
+// AsSetbacks turns the refusals of the last two minutes into setbacks, for a tool of release 0.10.0.
+func AsSetbacks(refusals []Refusal, now time.Time) (all []Setback) {
+	for _, r := range slices.DeleteFunc(slices.Clone(refusals), func(r Refusal) bool { return now.Sub(r.Last) > 2*time.Minute }) {
+		what := strings.TrimSpace(r.Request + " " + cmp.Or(r.Topic, r.Group, r.TransactionalID))
+		who := fmt.Sprintf("%s of client %q (%s)", cmp.Or(what, "a connection"), r.Client, cmp.Or(r.User, r.Claimed, r.Address))
+		b := Setback{Kind: r.Reason.ClientKind(), Subject: who, Detail: strings.TrimSpace(string(r.Reason) + " " + r.Detail)}
+		switch b.Kind {
+		case ClientDenied:
+			b.Detail = r.Address
+		case ClientThrottled:
+			b.Detail = r.Delay.Round(time.Millisecond).String()
+		default:
 		}
+		all = append(all, b)
 	}
-	slices.SortFunc(all, func(a, b Setback) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Subject, b.Subject)) })
 	return all
 }

@@ -7,8 +7,7 @@ import (
 )
 
 func TestSetbacksNeedRepeatsAreBoundedAndExpire(t *testing.T) {
-	now := time.Unix(1, 0)
-	s := NewSet(func() time.Time { return now })
+	s, now := setAt()
 	expect := func(want int) {
 		t.Helper()
 		if got := s.Setbacks(); len(got) != want {
@@ -17,14 +16,27 @@ func TestSetbacksNeedRepeatsAreBoundedAndExpire(t *testing.T) {
 	}
 	for range minRepeats {
 		expect(0)
-		for i := range 100 {
-			s.NoteSetback(DeniedClusterAction, fmt.Sprint("User:", i), "")
+		for i := range 1000 {
+			s.Refuse(Refusal{Case: Case{Reason: DeniedClusterAction, User: fmt.Sprint("User:", i)}})
 		}
-		s.NoteSetback(LoginFailed, "b:9092", "wrong password")
+		s.Refuse(Refusal{Case: Case{Reason: LoginFailed, Address: "b:9092"}, Detail: "wrong password"})
 	}
-	expect(maxSetbacksPerKind + 1)
+	expect(shareRows[ofReason] + 1)
 	s.Reached("b:9092")
-	expect(maxSetbacksPerKind)
-	now = now.Add(setbackLifetime + 1)
+	expect(shareRows[ofReason])
+	*now = now.Add(16 * time.Second)
 	expect(0)
+}
+
+func TestAFailureToConnectOutlivesTheNextAttempt(t *testing.T) {
+	s, now := setAt()
+	s.Refuse(Refusal{Case: Case{Reason: ConnectFailed, Address: "b:9092"}})
+	*now = now.Add(40 * time.Second) // the longest default attempt, with its jitter and the pause before it
+	if len(s.Setbacks()) != 1 {
+		t.Error("the failure is forgotten while the next attempt still runs")
+	}
+	s.Reached("b:9092")
+	if got := s.Setbacks(); got != nil {
+		t.Errorf("a connection has succeeded, and the setbacks are %v", got)
+	}
 }

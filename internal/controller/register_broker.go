@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller/cluster"
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/controller/replication"
@@ -97,6 +99,9 @@ func (c *Controller) beginCleanup(r *pendingRegistration, previous *cluster.Brok
 		r.reason = "restart with complete logs"
 	default:
 		r.reason = "restart after an unclean shutdown"
+	}
+	if previous != nil && (r.req.HasCrashed() || (r.reportsCleanShutdown && !clean)) {
+		c.cfg.Conditions.Refuse(condition.Refusal{Case: condition.Case{Reason: condition.UncleanRestart, Address: fmt.Sprint(r.req.BrokerId)}})
 	}
 	c.state.cluster.BeginOperation(r.req.BrokerId, leavesISRs)
 	r.cleanup = c.state.replication.RemovePreviousIncarnation(r.req.BrokerId, clean, &r.changes)

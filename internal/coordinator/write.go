@@ -132,7 +132,7 @@ func (sh *Shard) appendBatch(to Appender) error {
 	last, err := to(sh.epoch, batch)
 	if err != nil {
 		sh.noteWriteError(err)
-		return AppendError(err)
+		return withCause(AppendError(err), err)
 	}
 	sh.written = last + 1
 	return nil

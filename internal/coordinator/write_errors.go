@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -22,4 +23,13 @@ func (sh *Shard) noteWriteError(err error) {
 		sh.nextErrorLog = now + errorLogInterval
 		sh.logger.Warn("Coordinator writes fail, and clients retry; run ottla explain partition for this partition", "error", err)
 	}
+}
+
+// withCause adds the text of a partition's error to an UNKNOWN_SERVER_ERROR, whose name tells an operator nothing.
+// For example, the text gives the size of a record and the topic's limit.
+func withCause(forClient, cause error) error {
+	if !errors.Is(forClient, kerr.UnknownServerError) {
+		return forClient
+	}
+	return fmt.Errorf("%s: %w", cause.Error(), forClient)
 }

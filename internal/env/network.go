@@ -109,6 +109,17 @@ var ErrIdle = errors.New("idle for too long")
 // ErrHandshake marks the error of a failed TLS handshake.
 var ErrHandshake = errors.New("TLS handshake failed")
 
+// ErrAbandoned also marks a failed handshake if the client has merely given it up, as a health check or a stopping client does.
+var ErrAbandoned = errors.New("the peer has given up")
+
+// Abandoned marks an error as ErrAbandoned and keeps its text.
+func Abandoned(err error) error { return abandoned{err} }
+
+type abandoned struct{ error }
+
+func (a abandoned) Unwrap() error      { return a.error }
+func (abandoned) Is(target error) bool { return target == ErrAbandoned }
+
 // PlaintextError is the cause of a failed TLS handshake whose client has sent a frame without TLS.
 type PlaintextError struct {
 	Err   error

@@ -28,13 +28,17 @@ func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 
 func (n *Node) reportsLogs() bool { return n.cfg.Bool("ottla.unclean.recovery.enable") }
 
-// suspicionRelay is a heartbeat channel that tells the reporter whether the broker looks sick.
+// suspicionRelay is a heartbeat channel that tells the reporter whether the broker looks sick. It also
+// tells the controller if the broker's previous process was killed.
 type suspicionRelay struct {
 	channel.Sender
 	n *Node
 }
 
 func (c suspicionRelay) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	if r, ok := req.(*protocol.BrokerRegistrationRequest); ok && c.n.cleanShutdownEpoch < 0 && r.PreviousBrokerEpoch >= 0 {
+		r.SetCrashed()
+	}
 	c.Sender.Send(ctx, req, version, func(resp protocol.Response, err error) {
 		if r, ok := resp.(*protocol.BrokerHeartbeatResponse); ok && r != nil {
 			c.n.reporter.SetSuspect(r.Suspect())

@@ -81,7 +81,7 @@ func (n *Node) wire() {
 	}
 	targets.Configs.Hooks = n.configHooks()
 	targets.Conditions = n.conditions
-	targets.Identity = n.identity
+	targets.Identity, targets.Layout = n.identity, n.layout
 	n.server.Bind(targets)
 }
 

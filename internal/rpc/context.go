@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/limits/quota"
@@ -40,8 +39,6 @@ type Context struct {
 
 	// Quotas meters the client; nil for a request that the node makes itself. Set by server.
 	Quotas *quota.Manager
-	// Conditions learns of rejected requests; it may be nil. Set by server.
-	Conditions *condition.Set
 	// Conn is the connection that the request came by; nil if it came from inside the process. Set by server.
 	Conn Conn
 	// Flow is nil like Conn. Set by server.

@@ -31,7 +31,7 @@ type outage struct {
 // about any other failure once, when the peer has stayed unreachable. The lock is held.
 func (c *Client) logFailedAttempt(err error) {
 	if errors.Is(err, ErrAuthentication) || errors.Is(err, env.ErrHandshake) {
-		c.dialer.Conditions.NoteSetback(condition.LoginFailed, c.addr, err.Error())
+		c.noteSetback(condition.LoginFailed, err)
 		c.rejections++
 		if c.rejections%failuresPerWarning == 1 {
 			c.e.Logger().Warn("Authentication with another node failed; check the credentials and certificates on both nodes",
@@ -42,7 +42,7 @@ func (c *Client) logFailedAttempt(err error) {
 	if !c.negotiate { // a probe expects failures
 		return
 	}
-	c.dialer.Conditions.NoteSetback(condition.ConnectFailed, c.addr, err.Error())
+	c.noteSetback(condition.ConnectFailed, err)
 	o, now := &c.outage, c.e.Monotonic()
 	if !o.active || !o.warned && now-o.last > outageGap {
 		*o = outage{active: true, first: now}
@@ -53,6 +53,10 @@ func (c *Client) logFailedAttempt(err error) {
 		c.e.Logger().Warn("Another node is unreachable; check that it is running, and its address",
 			"peer", c.peerName(), "address", c.addr, "for", (now - o.first).Round(time.Second), "error", err)
 	}
+}
+
+func (c *Client) noteSetback(reason condition.Reason, err error) {
+	c.dialer.Conditions.Refuse(condition.Refusal{Case: condition.Case{Reason: reason, Address: c.addr}, Detail: err.Error()})
 }
 
 // endOutage runs when a connection is established. The lock is held.

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 )
@@ -42,12 +41,13 @@ func NewRejectionLog(e env.Env, message string, mistakes ...Mistake) *RejectionL
 	return l
 }
 
-// Note logs err if it is one of the log's mistakes and a line is due. key and name say what the
+// Note passes err to ctx.Explain, and logs it if it is one of the log's mistakes and a line is due. key and name say what the
 // request was about, such as "group" and its id. Call it before responding, while ctx is valid.
 func (l *RejectionLog) Note(ctx *Context, err error, key, name string) {
 	if err == nil || ctx == nil {
 		return
 	}
+	ctx.Explain(err)
 	for i, m := range l.mistakes {
 		if !errors.Is(err, m.Err) {
 			continue
@@ -66,8 +66,6 @@ func (l *RejectionLog) Note(ctx *Context, err error, key, name string) {
 		level := slog.LevelWarn
 		if m.Transient {
 			level = slog.LevelInfo
-		} else {
-			ctx.Conditions.NoteSetback(condition.ClientRejected, fmt.Sprintf("%s for %s %.150s, client %.80s", code, key, name, client.ID), m.Remedy)
 		}
 		l.env.Logger().LogAttrs(context.Background(), level, l.message, attrs...) //nolint:sloglint // constant for each log
 		return

@@ -24,7 +24,9 @@ func (conn *connection) authorizeAndHandle(x exchange) {
 		// Close the connection instead of denying the request, because clients retry after a
 		// disconnect but not after a denial.
 		conn.drop("the ACLs are not loaded yet", fmt.Errorf("%s is not in super.users", c.ctx.Principal))
-		authorizer.Conditions.NoteSetback(condition.DeniedBeforeACLs, c.ctx.Principal, c.ctx.RemoteAddr)
+		authorizer.Conditions.Refuse(condition.Refusal{
+			Case: condition.Case{Reason: condition.DeniedBeforeACLs, User: c.ctx.Principal}, Detail: c.ctx.RemoteAddr,
+		})
 		c.finish(callSilent)
 	case c.api.check.Waived(): // the handler or the controller authorizes this API itself
 		x.handle()

@@ -20,6 +20,7 @@ type call struct {
 	ctx            rpc.Context
 	conn           *connection
 	api            *api
+	exchange       exchange        // has the request; nil for a push
 	frame          *env.Buffer     // the request's bytes; nil once the handler has consumed them or responded
 	lease          admission.Lease // the request's share of the memory budget
 	responseCharge int64           // the bytes charged to the memory budget until the response is written
@@ -157,17 +158,19 @@ func (x *typedCall[T, Q, P, PQ, PP]) decode(d *wire.Decoder, version int16) erro
 func (x *typedCall[T, Q, P, PQ, PP]) handle() { x.h.fn(x.target, &x.ctx, &x.req, x.respond) }
 
 func (x *typedCall[T, Q, P, PQ, PP]) onResponse(p *P) {
+	var state callState
+	if p == nil {
+		state = x.prepare(callSilent, nil)
+	} else {
+		state = x.prepare(callResponded, PP(p))
+	}
 	if x.h.pool != nil {
 		var zero Q
 		// Drop the request now. It points into the frame, and would keep the frame's memory alive
 		// until the response is written.
 		x.req = zero
 	}
-	if p == nil {
-		x.complete(callSilent, nil)
-		return
-	}
-	x.complete(callResponded, PP(p))
+	x.finish(state)
 }
 
 // recycle returns the exchange to its pool.
@@ -317,19 +320,22 @@ func (x *call) beginResponse() []byte {
 
 // complete applies the client's quotas, encodes the response p unless it is nil, and finishes the
 // call.
-func (x *call) complete(state callState, p protocol.Response) {
+func (x *call) complete(state callState, p protocol.Response) { x.finish(x.prepare(state, p)) }
+
+// prepare is the part of complete that may still read the request. It returns the state for finish.
+func (x *call) prepare(state callState, p protocol.Response) callState {
 	x.throttle(p)
 	if p != nil {
 		x.CountErrors(p)
 		b, err := p.Encode(x.beginResponse(), x.ctx.APIVersion)
 		if err != nil {
-			x.fail(err)
-			return
+			x.conn.failEncoding(x, err)
+			return callSilent
 		}
 		x.buf.B = b
 		x.parts = append(x.parts, env.Part{Bytes: b})
 	}
-	x.finish(state)
+	return state
 }
 
 // fail closes the connection because the response cannot be encoded.

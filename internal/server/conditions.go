@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/json"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/broker"
@@ -12,57 +13,100 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// clusterDescriber serves DescribeCluster, and adds the node's conditions for a client that asks for
-// them with the tagged field condition.Tag, as `ottla explain` does.
+// clusterDescriber serves DescribeCluster, and adds the node's report for a client that asks for
+// it with the tagged field condition.Tag, as `ottla health` does.
 type clusterDescriber struct {
+	server     *Server
 	broker     *broker.Broker
 	controller *controller.Controller
 	conditions *condition.Set
 	identity   func() *condition.Identity // may be nil
+	layout     func() *condition.Layout   // may be nil
 }
 
 type describeClusterResponse = protocol.DescribeClusterResponse
 
 // newClusterDescriber returns nil if the node lacks the role that listeners of this kind belong to.
-func newClusterDescriber(t *Targets, kind Kind) *clusterDescriber {
+func newClusterDescriber(s *Server, t *Targets, kind Kind) *clusterDescriber {
 	switch {
 	case kind == OnBroker && t.Broker != nil:
-		return &clusterDescriber{broker: t.Broker, conditions: t.Conditions, identity: t.Identity}
+		return &clusterDescriber{server: s, broker: t.Broker, conditions: t.Conditions, identity: t.Identity, layout: t.Layout}
 	case kind == OnController && t.Controller != nil:
-		return &clusterDescriber{controller: t.Controller, conditions: t.Conditions, identity: t.Identity}
+		return &clusterDescriber{server: s, controller: t.Controller, conditions: t.Conditions, identity: t.Identity}
 	}
 	return nil
 }
 
-// DescribeCluster handles API key 60. The conditions need Describe on the cluster, and those of a
-// partition also need Describe on its topic. The clients' setbacks need Alter on the cluster, which can grant any right.
+// GroupSurveyor finds the groups of this coordinator that make no progress, or describes the one with an id. It shows
+// only the groups and topics that the request's principal may describe. It must not block, and calls done once.
+type GroupSurveyor func(ctx *rpc.Context, query condition.Query, done func(*condition.GroupSurvey))
+
+// OnGroupSurvey sets the function that serves a condition.Query about groups.
+func (s *Server) OnGroupSurvey(fn GroupSurveyor) { s.surveyGroups.Store(&fn) }
+
+// DescribeCluster handles API key 60.
 func (d *clusterDescriber) DescribeCluster(
 	ctx *rpc.Context, req *protocol.DescribeClusterRequest, respond func(*describeClusterResponse),
 ) {
-	asked := slices.ContainsFunc(req.UnknownTags, func(tag wire.Tag) bool { return tag.Number == condition.Tag })
-	if asked {
-		report := condition.Report{Denied: !ctx.AuthorizeCluster(acl.Describe)}
-		if !report.Denied {
-			report = condition.NewReport(slices.DeleteFunc(d.conditions.All(), func(c condition.Condition) bool {
-				return c.Topic != "" && !ctx.May(acl.Describe, acl.ResourceTopic, c.Topic)
-			}))
-			report.Setbacks = d.conditions.Setbacks()
-			if ctx.MayCluster(acl.Alter) {
-				report.Setbacks = append(report.Setbacks, d.conditions.ClientSetbacks()...)
-			}
-			if d.identity != nil {
-				report.Identity = d.identity()
-			}
-		}
-		plain := respond
-		respond = func(resp *describeClusterResponse) {
-			resp.UnknownTags = []wire.Tag{{Number: condition.Tag, Value: report.Encode()}}
-			plain(resp)
-		}
+	at := slices.IndexFunc(req.UnknownTags, func(tag wire.Tag) bool { return tag.Number == condition.Tag })
+	if at < 0 {
+		d.describe(ctx, req, respond)
+		return
 	}
+	d.report(ctx, req.UnknownTags[at].Value, func(report condition.Report) {
+		d.describe(ctx, req, func(resp *describeClusterResponse) {
+			resp.UnknownTags = append(resp.UnknownTags, wire.Tag{Number: condition.Tag, Value: report.Encode()})
+			slices.SortFunc(resp.UnknownTags, func(a, b wire.Tag) int { return int(a.Number) - int(b.Number) })
+			respond(resp)
+		})
+	})
+}
+
+func (d *clusterDescriber) describe(ctx *rpc.Context, req *protocol.DescribeClusterRequest, respond func(*describeClusterResponse)) {
 	if d.broker != nil {
 		d.broker.DescribeCluster(ctx, req, respond)
 	} else {
 		d.controller.DescribeCluster(ctx, req, respond)
 	}
+}
+
+// report serves an encoded condition.Query. A query about one group needs only the right to describe that group. Every
+// other query needs Describe on the cluster.
+func (d *clusterDescriber) report(ctx *rpc.Context, encoded []byte, done func(condition.Report)) {
+	var query condition.Query
+	hasQuery := json.Unmarshal(encoded, &query) == nil // the tools of 0.10.0 send none
+	survey := d.server.surveyGroups.Load()
+	switch {
+	case query.Group == "" && !ctx.AuthorizeCluster(acl.Describe):
+		done(condition.Report{Denied: true})
+	case query.Group == "" && !query.Groups:
+		done(d.nodeReport(ctx, query, hasQuery))
+	case survey == nil || d.broker == nil:
+		done(condition.Report{})
+	default:
+		(*survey)(ctx, query, func(groups *condition.GroupSurvey) { done(condition.Report{Groups: groups}) })
+	}
+}
+
+// nodeReport leaves out the conditions of the topics that the client may not describe. The table of refusals needs Alter
+// on the cluster, which can grant any right.
+func (d *clusterDescriber) nodeReport(ctx *rpc.Context, query condition.Query, hasQuery bool) condition.Report {
+	report := condition.NewReport(slices.DeleteFunc(d.conditions.All(), func(c condition.Condition) bool {
+		return c.Topic != "" && !ctx.May(acl.Describe, acl.ResourceTopic, c.Topic)
+	}))
+	report.Time, report.Setbacks = d.server.env.Now(), d.conditions.Setbacks()
+	switch {
+	case !ctx.MayCluster(acl.Alter):
+	case hasQuery:
+		report.Clients = d.server.Clients()
+	default:
+		report.Setbacks = append(report.Setbacks, condition.AsSetbacks(d.conditions.Refusals(), report.Time)...)
+	}
+	if d.identity != nil {
+		report.Identity = d.identity()
+	}
+	if query.Layout && d.layout != nil {
+		report.Layout = d.layout()
+	}
+	return report
 }

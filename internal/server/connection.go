@@ -60,6 +60,8 @@ type connection struct {
 	closeWhenDone                 bool         // close after the last response has been written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
+	peer                          peerNames // as of the last request
+	causes                        []cause   // see Explain
 }
 
 // Opened implements env.Handler. It is called only for outbound connections.
@@ -100,6 +102,7 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		conn.watchUnread()
 	}
 	x := a.newCall()
+	x.base().exchange = x
 	if !conn.begin(x.base(), a, h, b) {
 		x.base().finish(callSilent)
 		return
@@ -143,11 +146,11 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
 		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
 		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn, Flow: c, Superseded: &conn.superseded,
-		Conditions: conn.server.opts.Conditions,
 	}
 	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a
 	}
+	conn.peer = peerNames{client: conn.clientID, user: conn.login.principal}
 	c.followsSlowCall = conn.hasSlowResponses(c.began)
 	conn.handling = c
 	conn.enqueue(c)

@@ -25,8 +25,10 @@ type disconnectLog struct {
 
 func newDisconnectLog(e env.Env) *disconnectLog { return &disconnectLog{env: e} }
 
-// log writes the line for one connection, unless linesPerSecond is exceeded. err may be nil.
+// log writes the line for one connection, unless linesPerSecond is exceeded, and counts the connection in the
+// table of refusals. err may be nil.
 func (l *disconnectLog) log(reason string, conn *connection, err error, details ...slog.Attr) {
+	conn.noteClosed(reason, err)
 	l.mu.Lock()
 	if now := l.env.Monotonic(); now-l.windowStart >= time.Second {
 		l.windowStart, l.linesInWindow = now, 0

@@ -376,6 +376,7 @@ type Targets struct {
 	Mirrors          MirrorHandler      // nil without a broker
 	Conditions       *condition.Set
 	Identity         func() *condition.Identity
+	Layout           func() *condition.Layout
 
 	cluster   *clusterDescriber
 	versions  *versionsHandler

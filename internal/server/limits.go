@@ -64,6 +64,7 @@ func (s *Server) initLimits() {
 		s.memory[kind] = admission.NewMemory(budgets)
 		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(kind, s.opts.Settings))
 		s.connections[kind].OnWait = s.onConnectionWait
+		s.connections[kind].OnRefuse = s.onTooManyConnections
 	}
 }
 

@@ -127,7 +127,7 @@ func (conn *connection) admitRequest(key int16) bool {
 		conn.drop("session expired", errors.New("the client did not re-authenticate"))
 		return false
 	}
-	conn.rejectLogin(fmt.Errorf("a request with API key %d came before SASL was complete", key), conn.socket.Close)
+	conn.rejectLogin(fmt.Errorf("a request with API key %d came before SASL was complete; set the client's security.protocol to SASL_PLAINTEXT or SASL_SSL", key), conn.socket.Close)
 	return false
 }
 

@@ -55,13 +55,13 @@ func (t *requestTimes) observe(phases *[Phases]time.Duration) {
 	}
 }
 
-// countErrors counts the error codes of a response.
-func (t *requestTimes) countErrors(resp protocol.Response, version int16) {
+// countErrors counts the error codes of a response, and returns how often it has each code other than NONE.
+func (t *requestTimes) countErrors(resp protocol.Response, version int16) (failures map[int16]int64) {
 	var codes errorCounts
 	codes.addResponse(resp, version)
 	t.successes.Add(codes.successes)
 	if codes.failures == nil {
-		return
+		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,11 +71,16 @@ func (t *requestTimes) countErrors(resp protocol.Response, version int16) {
 	for code, n := range codes.failures {
 		t.failures[code] += n
 	}
+	return codes.failures
 }
 
 // CountErrors counts the errors of the call's response. The handler of Produce calls it for a failed
 // write with acks=0, whose response is never sent.
-func (x *call) CountErrors(resp protocol.Response) { x.api.times.countErrors(resp, x.ctx.APIVersion) }
+func (x *call) CountErrors(resp protocol.Response) {
+	if failures := x.api.times.countErrors(resp, x.ctx.APIVersion); failures != nil {
+		x.noteRefusals(resp, failures)
+	}
+}
 
 // classifyFetch makes a Fetch count as FetchConsumer or FetchFollower. Requests adds those up.
 func (conn *connection) classifyFetch(x exchange) {

@@ -46,7 +46,7 @@ func (*sasl) Handshake(ctx *rpc.Context, req *protocol.SaslHandshakeRequest, res
 	}
 	if l.state != exchangingSASL {
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
-		conn.rejectLogin(fmt.Errorf("the client asked for the mechanism %.40q", req.Mechanism), func() { respond(resp) })
+		conn.rejectLogin(fmt.Errorf("the client asked for the mechanism %.40q, and the listener has %v", req.Mechanism, resp.Mechanisms), func() { respond(resp) })
 		return
 	}
 	if reauthenticating {

@@ -35,7 +35,7 @@ type Options struct {
 	Resources Resources
 	// The alarms raise a condition when clients reach one of those limits. They may be nil.
 	ConnectionAlarm, MemoryAlarm *budget.Alarm
-	// Conditions, if set, learns of the clients that are rejected or throttled.
+	// Conditions, if set, has the table of refusals, which the server feeds.
 	Conditions *condition.Set
 	// Quotas meters clients; nil means no quotas.
 	Quotas *quota.Manager
@@ -92,6 +92,8 @@ type Server struct {
 	limits
 	inspection inspection
 	refusal    refusal
+	// surveyGroups is nil until OnGroupSurvey has been called.
+	surveyGroups atomic.Pointer[GroupSurveyor]
 
 	mu        sync.Mutex
 	listeners []*listener
@@ -144,7 +146,7 @@ func (s *Server) Bind(t Targets) {
 	for _, kind := range []Kind{OnBroker, OnController} {
 		v := &versionsHandler{opts: &s.opts, kind: kind}
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
-		t.cluster = newClusterDescriber(&t, kind)
+		t.cluster = newClusterDescriber(s, &t, kind)
 		v.table = buildTable(&t, kind)
 		v.table[protocol.KeyInspect] = s.inspection.api()
 		if kind == OnController && t.Reports != nil {

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"cmp"
-	"fmt"
 	"net/netip"
 	"reflect"
 	"time"
@@ -76,6 +74,7 @@ func (x *call) throttle(resp protocol.Response) {
 		}
 	}
 	x.conn.server.countThrottled(x.ctx.Client(), x.api.String(), delay)
+	x.conn.server.opts.Conditions.Refuse(condition.Refusal{Case: x.caseOf(condition.Throttled), Request: x.api.name, Delay: delay})
 }
 
 // handlerThrottleMs returns the throttle time that a handler has put into its response, for the
@@ -164,8 +163,6 @@ func (s *Server) countThrottled(client budget.Client, request string, delay time
 	if s.ThrottledClients.Count(client) {
 		s.env.Logger().Info("Throttled a client that exceeds its quota", "principal", client.Principal, "clientId", client.ID,
 			"address", client.Address, "request", request, "delay", delay)
-		who := fmt.Sprintf("%s of client %.80q (%s)", request, client.ID, cmp.Or(client.Principal, client.Address))
-		s.opts.Conditions.NoteSetback(condition.ClientThrottled, who, delay.Round(time.Millisecond).String())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -47,6 +48,8 @@ type Deps struct {
 	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
 	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
+
+	Conditions *condition.Set // may be nil
 }
 
 // Host gives the coordinators access to the broker. It implements group.Host, txn.Cluster,
@@ -86,6 +89,7 @@ func (h *Host) Bind(d Deps) {
 
 	txnConfig, shareConfig := txn.NewConfig(h.cfg), share.NewConfig(h.cfg)
 	txnConfig.Budget, shareConfig.Runtime.Budget = d.TransactionBudget, d.GroupBudget
+	txnConfig.Conditions = d.Conditions
 	h.transactions = txn.NewService(h.env, txnConfig, h, Logs(h.replicas))
 	h.shareCoordinator = share.NewService(h.env, shareConfig, h, Logs(h.replicas))
 	h.sharePartitions = sharepartition.NewManager(h.env, h)

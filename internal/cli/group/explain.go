@@ -64,6 +64,8 @@ func (t *groupTool) explain(ctx context.Context, id string) error {
 	}
 	v := views[0]
 	fmt.Fprintf(t.Out, "%q is a %s group in state %s. Members: %d. Coordinator: broker %d.\n", id, t.typeOf(v), v.state, len(v.members), v.coordinator.ID)
+	printHistory := t.startHistory(ctx, v)
+	defer printHistory()
 	reasons, err := t.stateReasons(ctx, v)
 	if t.printSome(reasons); err != nil {
 		return err
@@ -86,8 +88,7 @@ func (t *groupTool) printSome(lines []string) {
 func (t *groupTool) stateReasons(ctx context.Context, v groupView) ([]string, error) {
 	switch v.state {
 	case "PreparingRebalance":
-		return []string{"The coordinator waits until all members have rejoined, for at most their max.poll.interval.ms.",
-			`Its log names the cause in the line "Rebalancing group".`}, nil
+		return []string{"The coordinator waits until all members have rejoined, for at most their max.poll.interval.ms."}, nil
 	case "CompletingRebalance":
 		return []string{"All members have rejoined. The coordinator waits for the group leader's assignment."}, nil
 	case "Assigning":

@@ -74,6 +74,8 @@ type groupTool struct {
 	*admin.Client
 	cmd  *cobra.Command
 	kind string // shareKind, streamsKind, or empty for consumer and classic groups
+
+	withoutHistory bool // see startHistory
 }
 
 func consumerGroups(s *command.Streams, cmd *cobra.Command) error {

@@ -49,10 +49,11 @@ func (s *Survey) readPartitions(ctx context.Context, source *visit, hasControlle
 		}
 	}
 	s.Image = d.Apply(image.Provenance{})
-	s.Census = diagnosis.TakeCensus(s.Image, func(topic string) int {
+	minISR := func(topic string) int {
 		n, _ := strconv.Atoi(s.Image.Configs.Get(image.ResourceTopic, topic)[minISRSetting]) // 0 if it is unknown
 		return n
-	})
+	}
+	s.Census = diagnosis.TakeCensus(s.Image, diagnosis.MinISR{Of: minISR, CountsAdding: source.countsAdding})
 	return nil
 }
 

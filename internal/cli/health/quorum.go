@@ -40,7 +40,7 @@ func withExplainClientID(props map[string]string) map[string]string {
 func (s *Survey) describeQuorum(ctx context.Context, v *visit) map[int32]string {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raftlog.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	resp, err := req.RequestWith(ctx, s.at(v.Address))
+	resp, err := req.RequestWith(ctx, s.at(v))
 	switch {
 	case err != nil:
 	case resp.ErrorCode != 0:
@@ -116,7 +116,7 @@ func (s *Survey) askController(ctx context.Context, v *visit) {
 	voters := s.describeQuorum(ctx, v)
 	v.view = v.Self()
 	if v.view == nil && v.quorum == nil {
-		v.view, v.quorumErr = s.askEpoch(ctx, v.Address, voters)
+		v.view, v.quorumErr = s.askEpoch(ctx, v, voters)
 	}
 	if !slices.Contains(s.client.Seeds, v.Address) {
 		return
@@ -132,12 +132,12 @@ func (s *Survey) askController(ctx context.Context, v *visit) {
 
 // askEpoch learns the leader and the epoch from a controller that does not report them itself, such as Kafka's. It sends
 // a Fetch for epoch 0. The controller refuses that, and names the current leader in its response.
-func (s *Survey) askEpoch(ctx context.Context, address string, voters map[int32]string) (*condition.Identity, error) {
+func (s *Survey) askEpoch(ctx context.Context, v *visit, voters map[int32]string) (*condition.Identity, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = 0, 0
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: raftlog.Topic, TopicID: uuid.Metadata, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, s.at(address))
+	resp, err := req.RequestWith(ctx, s.at(v))
 	if err != nil {
 		return nil, err
 	}

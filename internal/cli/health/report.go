@@ -7,11 +7,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 )
@@ -35,6 +37,9 @@ type Report struct {
 	Partitions *partitionCounts `json:"partitions"`
 	Findings   []finding        `json:"findings"`
 	NotChecked []string         `json:"notChecked"`
+
+	FailingApplications int      `json:"failingApplications"`
+	troubles            []string // see diagnosis.Summary
 }
 
 type quorumCounts struct {
@@ -65,12 +70,33 @@ type finding struct {
 	Examples   []string        `json:"examples"`
 	Remedies   []string        `json:"remedies"`
 	Next       *string         `json:"next"`
+	Group      *string         `json:"group"`
+	Refusals   []refusal       `json:"refusals"`
+}
+
+// refusal is a row of one node's table of refusals. A name that the row lacks is "".
+type refusal struct {
+	Node            int32            `json:"node"`
+	Reason          condition.Reason `json:"reason"`
+	Request         string           `json:"request"`
+	Listener        string           `json:"listener"`
+	Client          string           `json:"client"`
+	User            string           `json:"user"`
+	ClaimedUser     string           `json:"claimedUser"`
+	Address         string           `json:"address"`
+	Topic           string           `json:"topic"`
+	Group           string           `json:"group"`
+	TransactionalID string           `json:"transactionalId"`
+	Count           int64            `json:"count"`
+	First           time.Time        `json:"first"`
+	Last            time.Time        `json:"last"`
 }
 
 // Report turns the survey into findings and a verdict. The commands that it suggests get the connection flags of cmd.
 func (s *Survey) Report(cmd *cobra.Command) *Report {
 	r := &Report{Status: healthy, Findings: []finding{}, NotChecked: append([]string{}, s.NotChecked...)}
-	all := s.Findings()
+	all, summary := s.Diagnose()
+	r.FailingApplications, r.troubles = summary.FailingApplications, summary.Troubles
 	switch {
 	case len(all) > 0 && all[0].Severity <= diagnosis.Degraded:
 		r.Status = unhealthy
@@ -111,6 +137,16 @@ func findingOf(f diagnosis.Finding, cmd *cobra.Command) finding {
 	out := finding{
 		Severity: f.Severity.String(), Kind: f.Kind, Node: f.Node, Title: f.Title, Partitions: partitionCounts(f.Affected.Counts),
 		Evidence: append([]string{}, f.Evidence...), Remedies: append([]string{}, f.Remedies...), Examples: []string{},
+		Refusals: []refusal{},
+	}
+	if f.Group != "" {
+		out.Group = &f.Group
+	}
+	for _, r := range f.Refusals {
+		out.Refusals = append(out.Refusals, refusal{
+			Node: r.Node, Reason: r.Reason, Request: r.Request, Listener: r.Listener, Client: r.Client, User: r.User, ClaimedUser: r.Claimed,
+			Address: r.Address, Topic: r.Topic, Group: r.Group, TransactionalID: r.TransactionalID, Count: r.Count, First: r.First.UTC(), Last: r.Last.UTC(),
+		})
 	}
 	for _, p := range f.Affected.Examples {
 		out.Examples = append(out.Examples, p.String())
@@ -153,7 +189,7 @@ func (r *Report) Print(w io.Writer) {
 	for _, text := range r.NotChecked {
 		printLine(w, "Not checked: %s.", strings.TrimSuffix(text, "."))
 	}
-	if r.Status == healthy && r.Brokers != nil {
+	if r.Status == healthy && r.Brokers != nil && r.troubles == nil {
 		printLine(w, "If one application lags or fails, run ottla explain group or ottla explain access.")
 	}
 }
@@ -190,6 +226,15 @@ func (r *Report) headline() string {
 	verdict := map[string]string{healthy: "Healthy", unhealthy: "Unhealthy", unknown: "Cannot tell whether the cluster is healthy"}[r.Status]
 	if r.Status == healthy && r.Brokers == nil {
 		verdict = "The quorum is healthy"
+	}
+	switch troubles := strings.Join(r.troubles, ", and "); {
+	case troubles == "":
+	case verdict == "Healthy":
+		verdict = "The cluster is healthy, but " + troubles
+	case r.Status == healthy:
+		verdict += ", but " + troubles
+	default:
+		verdict += ", and " + troubles
 	}
 	if parts == nil {
 		return verdict + "."

@@ -29,6 +29,8 @@ type Target struct {
 	Timeout time.Duration
 	// IsBrief gives a node that has not sent a byte only a third of that wait, once another node has responded.
 	IsBrief bool
+	// WithApplications also looks at the groups and at the other listeners.
+	WithApplications bool
 }
 
 // Survey holds what the nodes of a cluster have reported in one round of requests, and what could not be checked.
@@ -44,7 +46,10 @@ type Survey struct {
 	// HasELR reports whether the image has the eligible leader replicas of its offline partitions.
 	HasELR bool
 
+	target    Target
 	client    *admin.Client
+	anonymous *admin.Client // sends no login; see other_paths.go
+	paths     paths
 	contact   context.Context // ends when the first node has responded
 	grace     time.Duration   // how long after contact has ended a node may take for its first byte
 	onContact func()
@@ -56,11 +61,13 @@ type Survey struct {
 // visit holds the responses from one address. Only the goroutine that asks that address uses it until the round has ended.
 type visit struct {
 	diagnosis.Node
-	isDenied  bool
-	brokers   []kmsg.DescribeClusterResponseBroker
-	quorum    *kmsg.DescribeQuorumResponse // from the active controller
-	quorumErr error
-	view      *condition.Identity // of a controller
+	client       *admin.Client
+	isDenied     bool
+	countsAdding bool // see diagnosis.MinISR
+	brokers      []kmsg.DescribeClusterResponseBroker
+	quorum       *kmsg.DescribeQuorumResponse // from the active controller
+	quorumErr    error
+	view         *condition.Identity // of a controller
 }
 
 // Take surveys a cluster in two rounds: the brokers, and then the partitions and the controllers. It fails
@@ -73,7 +80,13 @@ func Take(ctx context.Context, streams *command.Streams, t Target) (*Survey, err
 	defer client.Close()
 	client.Timeout = cmp.Or(t.Timeout, client.Timeout)
 	client.Hurry = cmp.Or(t.Timeout, client.ShortWait())
-	s := &Survey{client: client, grace: client.Hurry, visits: map[string]*visit{}}
+	anonymous, err := admin.New(streams, t.Bootstrap, withExplainClientID(nil))
+	if err != nil {
+		return nil, err
+	}
+	defer anonymous.Close()
+	s := &Survey{target: t, client: client, anonymous: anonymous, grace: client.Hurry, visits: map[string]*visit{}}
+	s.paths.known = make(chan struct{})
 	if t.IsBrief {
 		s.grace /= 3
 	}
@@ -92,6 +105,10 @@ func Take(ctx context.Context, streams *command.Streams, t Target) (*Survey, err
 	s.judgeQuorum()
 	s.noteGaps(source)
 	s.noteNewBrokers()
+	s.noteListenerGaps()
+	if t.WithApplications {
+		s.noteApplicationGaps()
+	}
 	s.IsIncomplete = s.IsIncomplete || (source == nil && !t.IsControllers)
 	return s, ctx.Err()
 }
@@ -103,10 +120,13 @@ func (s *Survey) start(ctx context.Context, address string, isController bool) {
 	if s.visits[address] != nil {
 		return
 	}
-	v := &visit{Node: diagnosis.Node{ID: diagnosis.NoNode, Address: address, IsController: isController}}
+	v := &visit{Node: diagnosis.Node{ID: diagnosis.NoNode, Address: address, IsController: isController}, client: s.client}
+	if isController && !s.target.IsControllers {
+		v.client = s.controllerClient()
+	}
 	s.visits[address] = v
 	s.running.Go(func() {
-		if err := s.greet(ctx, v); err != nil {
+		if err := s.greetOrAskAround(ctx, v); err != nil {
 			v.Failure = failureOf(err)
 			return
 		}
@@ -127,7 +147,7 @@ func (s *Survey) greet(ctx context.Context, v *visit) error {
 	defer cancel(nil)
 	began, grace := time.Now(), s.grace
 	stop := context.AfterFunc(s.contact, func() {
-		if admin.Sleep(ctx, s.client.FirstByteWait(grace)) == nil && !s.client.HasHeard(v.Address, began) {
+		if admin.Sleep(ctx, s.client.FirstByteWait(grace)) == nil && !v.client.HasHeard(v.Address, began) {
 			cancel(context.DeadlineExceeded)
 		}
 	})
@@ -140,16 +160,17 @@ func (s *Survey) greet(ctx context.Context, v *visit) error {
 }
 
 // at returns a requestor that makes one attempt at one address, because a failure is what the survey looks for.
-func (s *Survey) at(address string) kmsg.Requestor { return s.client.At(address, s.client.Hurry) }
+func (s *Survey) at(v *visit) kmsg.Requestor { return v.client.At(v.Address, s.client.Hurry) }
 
 // describeCluster asks an address for its cluster id, its brokers and its conditions. The response also shows whether
 // the address is a broker's or a controller's.
 func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	const controllerEndpoints = 2
-	node := s.at(v.Address)
-	req := kmsg.NewPtrDescribeClusterRequest()
+	v.countsAdding = true
+	node := s.at(v)
+	req := admin.NewMinISRQuery()
 	req.IncludeFencedBrokers = true
-	req.UnknownTags.Set(condition.Tag, nil)
+	req.UnknownTags.Set(condition.Tag, condition.Query{Layout: slices.Contains(s.client.Seeds, v.Address)}.Encode())
 	resp, err := req.RequestWith(ctx, node)
 	if errors.Is(err, kerr.UnsupportedVersion) { // Kafka lists fenced brokers since 4.0
 		req.IncludeFencedBrokers = false
@@ -165,11 +186,13 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	v.isDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code
 	v.ClusterID = resp.ClusterID
 	v.brokers = resp.Brokers
+	v.countsAdding = !admin.MinISRExcludesAdding(resp)
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == condition.Tag {
 			v.readReport(value)
 		}
 	})
+	s.learnPaths(ctx, v)
 	if v.IsController && v.ClusterID == "" {
 		req.EndpointType = controllerEndpoints
 		req.IncludeFencedBrokers = false
@@ -186,7 +209,7 @@ func (s *Survey) addAdvertised(ctx context.Context, v *visit) error {
 	if v.IsController {
 		return nil
 	}
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.at(v.Address))
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.at(v))
 	if err != nil {
 		return err
 	}
@@ -247,6 +270,13 @@ func (s *Survey) IsCurrent() bool { return s.Broker != "" && !s.visits[s.Broker]
 func (s *Survey) secondRound(ctx context.Context, source *visit) {
 	hasController := !source.lacksController()
 	controllers := source.controllersToAsk()
+	var groupGaps []string
+	if coordinators, silent := s.coordinators(source); s.target.WithApplications {
+		s.running.Go(func() { s.Groups, groupGaps = s.surveyGroups(ctx, source.Address, coordinators, silent) })
+	}
+	if s.paths.layout != nil {
+		s.Emptied = s.paths.layout.Emptied
+	}
 	for _, v := range s.sortedVisits() {
 		if v.lacksController() { // its request may have gone to a controller that was just failing
 			s.running.Go(func() { s.describeQuorum(ctx, v) })
@@ -264,6 +294,7 @@ func (s *Survey) secondRound(ctx context.Context, source *visit) {
 		s.skip("the partitions: %v", err)
 	}
 	s.running.Wait()
+	s.NotChecked = append(s.NotChecked, groupGaps...)
 }
 
 // listNodes fills Nodes with one node for each advertised broker, and one for each other address that was visited.
@@ -295,6 +326,7 @@ func (s *Survey) listNodes(source *visit) {
 			s.Nodes = append(s.Nodes, v.Node)
 		}
 	}
+	s.Nodes = append(s.Nodes, s.paths.asides...)
 }
 
 func (s *Survey) skip(format string, values ...any) {
@@ -337,7 +369,7 @@ func (s *Survey) noteGaps(source *visit) {
 		s.skip("the brokers' conditions, which need Describe on the cluster")
 	}
 	if foreign != nil {
-		s.skip("the conditions at %s: Apache Kafka reports none", strings.Join(foreign, ", "))
+		s.skip("the conditions, the clients and the groups at %s: Apache Kafka reports none", strings.Join(foreign, ", "))
 	}
 	if source == nil && hasResponse {
 		s.skip("brokers and partitions, which need a broker in --bootstrap-server")

@@ -79,6 +79,7 @@ type source struct {
 	server, controller, files string
 	props                     map[string]string
 	hurry                     time.Duration // see admin.Client.Hurry
+	withApplications          bool          // see health.Target
 }
 
 func sourceOf(cmd *cobra.Command) (source, error) {

@@ -54,6 +54,7 @@ func newExplainProblems(s *command.Streams) *cobra.Command {
 			if from.files != "" {
 				return command.Usagef("only running nodes know their conditions; give --bootstrap-server or --bootstrap-controller")
 			}
+			from.withApplications = true
 			survey, err := from.survey(cmd.Context(), s)
 			if err != nil {
 				return err

@@ -42,7 +42,7 @@ func (from source) ownTimeout() time.Duration {
 func (from source) survey(ctx context.Context, s *command.Streams) (*health.Survey, error) {
 	return health.Take(ctx, s, health.Target{
 		Bootstrap: cmp.Or(from.controller, from.server), IsControllers: from.controller != "", Props: from.props, Timeout: from.ownTimeout(),
-		IsBrief: true,
+		IsBrief: true, WithApplications: from.withApplications,
 	})
 }
 

@@ -32,6 +32,7 @@ type anyGroup interface {
 	stateName() string
 	isEmpty() bool
 	subscribedTo(topic string) bool
+	longestRebalanceTimeoutMs() int32
 }
 
 // protocolGroup is the implementation of a group in the package of its protocol: a *consumer.Group,
@@ -51,6 +52,7 @@ type protocolGroup interface {
 	StateName() string
 	IsEmpty() bool
 	SubscribedTo(topic string) bool
+	LongestRebalanceTimeoutMs() int32
 	ValidateCommit(membership.Commit) error
 	ValidateFetch(memberID *string, epoch int32) error
 }
@@ -74,6 +76,9 @@ func (g *serverAssignedGroup) groupType() groupType           { return g.kind }
 func (g *serverAssignedGroup) stateName() string              { return g.StateName() }
 func (g *serverAssignedGroup) isEmpty() bool                  { return g.IsEmpty() }
 func (g *serverAssignedGroup) subscribedTo(topic string) bool { return g.SubscribedTo(topic) }
+
+func (g *serverAssignedGroup) longestRebalanceTimeoutMs() int32 { return g.LongestRebalanceTimeoutMs() }
+func (g *classicGroup) longestRebalanceTimeoutMs() int32        { return g.rebalanceTimeoutMs() }
 
 func (s *shard) newServerAssignedGroup(id string, kind groupType) *serverAssignedGroup {
 	g := &serverAssignedGroup{id: id, kind: kind}

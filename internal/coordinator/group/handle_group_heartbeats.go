@@ -58,9 +58,11 @@ func (s *Service) ConsumerGroupHeartbeat(
 		if err := sh.maybeUpgrade(req); err != nil {
 			return err
 		}
-		return withGroup(sh, req.GroupId, consumerType, joins, func(g *consumer.Group) (err error) {
-			resp, err = g.Heartbeat(s.clientOf(ctx), req)
-			return err
+		return sh.noteHeartbeat(ctx, req.GroupId, req.MemberId, req.MemberEpoch, req.RebalanceTimeoutMs, func() error {
+			return withGroup(sh, req.GroupId, consumerType, joins, func(g *consumer.Group) (err error) {
+				resp, err = g.Heartbeat(s.clientOf(ctx), req)
+				return err
+			})
 		})
 	}, func(err error) {
 		if err != nil {
@@ -117,9 +119,11 @@ func (s *Service) StreamsGroupHeartbeat(
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.ClientTags != nil, ctx); err != nil {
 			return err
 		}
-		return withGroup(sh, req.GroupId, streamsType, req.MemberEpoch == membership.JoinEpoch, func(g *streams.Group) (err error) {
-			resp, err = g.Heartbeat(client, req)
-			return err
+		return sh.noteHeartbeat(ctx, req.GroupId, req.MemberId, req.MemberEpoch, req.RebalanceTimeoutMs, func() error {
+			return withGroup(sh, req.GroupId, streamsType, req.MemberEpoch == membership.JoinEpoch, func(g *streams.Group) (err error) {
+				resp, err = g.Heartbeat(client, req)
+				return err
+			})
 		})
 	}, func(err error) {
 		if err != nil {

@@ -204,6 +204,7 @@ func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, respond jo
 	if g.state == preparingRebalance && g.previousState == empty {
 		g.newMemberAdded = true
 	}
+	s.note(g.id, r.requester, event{isJoin: true, isStart: g.state == empty, member: hashOfName(id), rebalanceTimeoutMs: r.rebalanceTimeoutMs})
 	g.add(m, respond)
 	// A new member cannot send heartbeats before it has its response, so the coordinator cannot
 	// detect that its client is gone. The member therefore expires after newMemberJoinTimeout, and
@@ -321,6 +322,7 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	}
 	g.transition(preparingRebalance, s.nowMs())
 	g.logger().Info("Rebalancing group", "generation", g.generation, "reason", reason)
+	s.note(g.id, nil, event{isRebalance: true, reason: reason})
 	if isInitial {
 		return
 	}

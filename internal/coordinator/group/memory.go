@@ -11,7 +11,7 @@ const (
 	groupBytes         = 280
 	memberBytes        = 800
 	pendingMemberBytes = 300
-	groupOffsetsBytes  = 120 // a topicOffsets
+	groupOffsetsBytes  = 136 // a topicOffsets
 	topicBytes         = 136 // a partitionOffsets
 	offsetBytes        = 38  // an offsetEntry, and spare capacity
 	extraBytes         = 48  // an offsetExtra, likewise

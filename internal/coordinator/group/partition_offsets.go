@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -16,6 +17,9 @@ type partitionOffsets struct {
 	// or another topic id.
 	extras        []offsetExtra
 	metadataBytes int
+	// repeatedFor is parallel to entries too. It has the seconds from the commit that moved an offset to its latest
+	// commit, and is nil until an offset is committed a second time. A pointer keeps this struct in its size class.
+	repeatedFor *[]uint32
 }
 
 // offsetEntry is what every offset has: 32 bytes, which the GC does not scan.
@@ -63,14 +67,42 @@ func (p *partitionOffsets) get(partition int32) (offset, bool) {
 	return offset{}, false
 }
 
-func (p *partitionOffsets) put(partition int32, o offset) {
+// movedMs returns when the offset of an entry was first committed.
+func (p *partitionOffsets) movedMs(i int) int64 {
+	if p.repeatedFor == nil {
+		return p.entries[i].commitTimeMs
+	}
+	return p.entries[i].commitTimeMs - 1000*int64((*p.repeatedFor)[i])
+}
+
+// noteRepeat updates repeatedFor, before put overwrites an entry.
+func (p *partitionOffsets) noteRepeat(i int, hasMoved bool, commitTimeMs int64) {
+	var seconds int64
+	if !hasMoved {
+		seconds = commitTimeMs/1000 - p.movedMs(i)/1000
+	}
+	if seconds > 0 && p.repeatedFor == nil {
+		p.repeatedFor = new(make([]uint32, len(p.entries)))
+	}
+	if p.repeatedFor != nil {
+		(*p.repeatedFor)[i] = uint32(min(max(seconds, 0), math.MaxUint32))
+	}
+}
+
+// put stores an offset, and reports whether that differs from the partition's previous one.
+func (p *partitionOffsets) put(partition int32, o offset) (hasMoved bool) {
 	i, ok := p.position(partition)
 	if !ok {
 		p.entries = insert(p.entries, i, offsetEntry{})
 		if p.extras != nil {
 			p.extras = insert(p.extras, i, offsetExtra{})
 		}
+		if p.repeatedFor != nil {
+			*p.repeatedFor = insert(*p.repeatedFor, i, 0)
+		}
 	}
+	hasMoved = !ok || p.entries[i].offset != o.offset
+	p.noteRepeat(i, hasMoved, o.commitTimeMs)
 	p.entries[i] = offsetEntry{partition, o.leaderEpoch, o.offset, o.commitTimeMs, o.recordOffset}
 	extra := offsetExtra{o.metadata, o.expireTimeMs, o.topicID}
 	if p.extras == nil && extra != p.noExtra() {
@@ -80,6 +112,7 @@ func (p *partitionOffsets) put(partition int32, o offset) {
 		p.metadataBytes += len(extra.metadata) - len(p.extras[i].metadata)
 		p.extras[i] = extra
 	}
+	return hasMoved
 }
 
 func (p *partitionOffsets) remove(partition int32) {
@@ -91,6 +124,9 @@ func (p *partitionOffsets) remove(partition int32) {
 	if p.extras != nil {
 		p.metadataBytes -= len(p.extras[i].metadata)
 		p.extras = removeAt(p.extras, i)
+	}
+	if p.repeatedFor != nil {
+		*p.repeatedFor = removeAt(*p.repeatedFor, i)
 	}
 }
 

@@ -25,6 +25,9 @@ type shard struct {
 	// unknownRecords holds, by group id, the keys of the records whose type this release does not
 	// know. A tombstone removes its key.
 	unknownRecords map[string]map[string]struct{}
+
+	loadedMs int64 // when the shard had replayed its log
+	activity activity
 }
 
 func newShard(cfg *Config, host Host, rt shardRuntime) *shard {
@@ -49,6 +52,7 @@ func (s *shard) ReplayEndTxn(producerID int64, _ int16, commit bool) error {
 
 // Loaded starts the session timer of every loaded member.
 func (s *shard) Loaded() {
+	s.loadedMs = s.nowMs()
 	for _, g := range s.groupsWithMembers() {
 		switch g := g.(type) {
 		case *classicGroup:

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -8,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // syncRequest is a validated SyncGroup. Its byte slices are copies, so it may outlive the request.
@@ -113,6 +115,9 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 		}
 		if err != nil {
 			e := protocolError(err)
+			if ctx, ok := r.requester.(*rpc.Context); ok && ctx != nil {
+				ctx.Explain(fmt.Errorf("the coordinator cannot store the group's assignment: %w", err))
+			}
 			s.resetAssignment(g, e)
 			s.rebalanceOrCompleteJoin(g, "the assignment could not be stored: "+e.Name)
 			return

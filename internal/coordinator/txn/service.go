@@ -3,6 +3,7 @@ package txn
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/env"
@@ -29,6 +30,8 @@ type Config struct {
 	MarkerWait, RetryTimeout time.Duration
 	// Budget, which may be nil, bounds the memory of transactional ids.
 	Budget *budget.Budget
+	// Conditions, which may be nil, counts the transactions that time out in its table of refusals.
+	Conditions *condition.Set
 }
 
 // NewConfig reads the settings of a node.

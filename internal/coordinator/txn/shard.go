@@ -3,9 +3,11 @@ package txn
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/budget"
@@ -177,13 +179,17 @@ func (s *shard) abortTimedOut() {
 		return t.fence(in)
 	}
 	for _, id := range s.whereOpen(func(t transaction) bool { return t.timedOut(now) }) {
-		s.run(&operation{id: id, newID: -1, step: abort, done: func(_ transaction, err error) {
+		s.run(&operation{id: id, newID: -1, step: abort, done: func(t transaction, err error) {
 			if err != nil {
 				s.rt.Logger().Warn("Could not abort a transaction that timed out; the coordinator retries while it is open",
 					"transactionalId", id, "retryAfter", s.svc.cfg.AbortInterval, "error", err)
 				return
 			}
 			s.rt.Logger().Info("Aborted a transaction that timed out", "transactionalId", id)
+			s.svc.cfg.Conditions.Refuse(condition.Refusal{
+				Case:   condition.Case{Reason: condition.TransactionTimedOut, TransactionalID: id},
+				Detail: fmt.Sprintf("its transaction.timeout.ms is %d", t.timeoutMs),
+			})
 		}})
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -69,7 +71,19 @@ func handshakeError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return err
 	}
+	if isAbandoned(err) {
+		err = env.Abandoned(err)
+	}
 	return fmt.Errorf("%w: %w", env.ErrHandshake, err)
+}
+
+func isAbandoned(handshake error) bool {
+	for _, err := range []error{os.ErrDeadlineExceeded, context.DeadlineExceeded, io.ErrUnexpectedEOF, syscall.EPIPE, net.ErrClosed} {
+		if errors.Is(handshake, err) {
+			return true
+		}
+	}
+	return strings.Contains(handshake.Error(), "tls: user canceled") // crypto/tls has no type for that alert
 }
 
 // batchingConn sits between crypto/tls and a socket. crypto/tls makes one system call per 16 KB

@@ -46,6 +46,8 @@ type Connections struct {
 	// OnWait, if set before the first connection, is called when a connection starts to wait for a
 	// slot, and its result when the wait ends. Neither may block.
 	OnWait func(listener string, limit int) (done func())
+	// OnRefuse, if set like OnWait, is called for a connection whose address has as many as its limit allows.
+	OnRefuse func(listener string, ip netip.Addr, limit int)
 
 	log      *slog.Logger
 	rejected atomic.Int64
@@ -241,6 +243,9 @@ func (g *Gate) add(a *Account) bool {
 	if c.byIP[a.ip] >= limit {
 		c.rejected.Add(1)
 		c.warn("max.connections.per.ip", limit, g.name, a.ip)
+		if c.OnRefuse != nil {
+			c.OnRefuse(g.name, a.ip, limit)
+		}
 		return false
 	}
 	c.open[a] = struct{}{}

@@ -21,7 +21,7 @@ func (r *request) census() *diagnosis.Census {
 	defer c.mu.Unlock()
 	if c.of == nil || c.of.Topics != r.img.Topics || c.of.Cluster != r.img.Cluster || c.of.Configs != r.img.Configs {
 		c.of = r.img
-		c.last = diagnosis.TakeCensus(r.img, func(topic string) int { return minISR(r.img, r.node.Node().Config(), topic) })
+		c.last = diagnosis.TakeCensus(r.img, diagnosis.MinISR{Of: func(topic string) int { return minISR(r.img, r.node.Node().Config(), topic) }})
 	}
 	return c.last
 }

@@ -57,14 +57,15 @@ type Console struct {
 	server  http.Server
 	ended   chan struct{}
 
-	renders  chan struct{}
-	searches chan struct{} // in place of renders, because a search waits for the leaders for seconds
-	unsent   atomic.Int64
-	logins   *logins
-	watcher  watcher
-	journal  journal
-	census   censusCache
-	rates    rates
+	renders      chan struct{}
+	searches     chan struct{} // in place of renders, because a search waits for the leaders for seconds
+	unsent       atomic.Int64
+	logins       *logins
+	watcher      watcher
+	journal      journal
+	census       censusCache
+	applications applicationsCache
+	rates        rates
 }
 
 // Open listens and serves until Close.

@@ -44,16 +44,17 @@ func toneOf(f diagnosis.Finding) string {
 	switch {
 	case f.Severity == diagnosis.Outage:
 		return "bad"
-	case f.Severity == diagnosis.Degraded, f.Severity == diagnosis.Risk && f.IsCondition():
+	case f.Severity == diagnosis.Degraded, f.Severity == diagnosis.Failing, f.Severity == diagnosis.Risk && f.IsCondition():
 		return "warn"
 	}
 	return "plain"
 }
 
 func (r *request) observation() *diagnosis.Observation {
-	s := r.cluster
+	s, applications := r.cluster, r.applications()
 	o := &diagnosis.Observation{
-		Image: r.img, Census: r.census(), Quorum: &diagnosis.Quorum{Leader: s.Leader, Epoch: s.Epoch},
+		Groups: applications.groups,
+		Image:  r.img, Census: r.census(), Quorum: &diagnosis.Quorum{Leader: s.Leader, Epoch: s.Epoch},
 		IsHidden: func(topic string) bool { return !r.mayTopic(acl.Describe, topic) },
 	}
 	for _, id := range s.Voters {
@@ -66,11 +67,15 @@ func (r *request) observation() *diagnosis.Observation {
 	for _, id := range slices.Sorted(maps.Keys(s.nodes)) {
 		n := diagnosis.Node{ID: id, IsController: r.img.Cluster.Broker(id) == nil}
 		if status := s.status(id); status != nil {
-			n.Report = &status.Conditions
+			n.Report = new(status.Conditions)
+			n.Report.Clients = applications.clients[id]
 		} else if s.silent(id) {
 			n.Failure = &diagnosis.Failure{Step: diagnosis.Response, Detail: s.trouble(id)}
 		}
 		o.Nodes = append(o.Nodes, n)
+		if !n.IsController && o.Census.Brokers[id] == nil && o.Census.Partitions > 0 {
+			o.Emptied = append(o.Emptied, id)
+		}
 	}
 	return o
 }

@@ -17,7 +17,7 @@ type Partition = layout.TopicPartition
 // Census counts the partitions of an image. It is immutable.
 type Census struct {
 	Counts
-	Topics      map[string]*Counts // only those with an unhealthy partition
+	Topics      map[string]*Counts // only the topics with an unhealthy partition
 	Brokers     map[int32]*BrokerCounts
 	Reassigning []Partition // sorted
 
@@ -25,7 +25,7 @@ type Census struct {
 	unreplicated []string // topics that have a partition with one replica
 }
 
-// Counts has each partition under its worst state.
+// Counts counts partitions. Partitions is the total, and each unhealthy partition is also counted once, under its worst state.
 type Counts struct{ Partitions, Offline, UnderMinISR, UnderReplicated int }
 
 // BrokerCounts counts the replicas of one broker.
@@ -34,7 +34,7 @@ type BrokerCounts struct{ Replicas, Leaders, OutOfSync, UnderReplicated, Reassig
 // Affected is the partitions that share a cause.
 type Affected struct {
 	Counts
-	Examples []Partition // the worst ones
+	Examples []Partition // the partitions in the worst state
 }
 
 const maxExamples = 12
@@ -47,12 +47,22 @@ type cause struct {
 // tally collects the partitions of one cause.
 type tally struct {
 	Counts
-	examples        [2 * len(states)][]Partition // by state, and within it the users' topics first
+	examples        [2 * len(states)][]Partition // by state; within a state, the users' topics come before the internal ones
 	stoppedInternal map[string]bool
 }
 
-// TakeCensus calls minISR only for topics with a replica that is out of sync.
-func TakeCensus(img *image.Image, minISR func(topic string) int) *Census {
+// MinISR is how a cluster's brokers decide whether a partition has enough replicas in sync.
+type MinISR struct {
+	// Of returns a topic's min.insync.replicas, or 0 if that is unknown.
+	Of func(topic string) int
+	// CountsAdding is set for Kafka, where the replicas that a reassignment is adding raise the minimum of a partition that has
+	// fewer replicas than min.insync.replicas. Ottla leaves those replicas out.
+	CountsAdding bool
+}
+
+// TakeCensus counts the partitions of an image by their state, and by the cause of that state. It calls minISR.Of only
+// for topics with a replica that is out of sync.
+func TakeCensus(img *image.Image, minISR MinISR) *Census {
 	c := &Census{Topics: map[string]*Counts{}, Brokers: map[int32]*BrokerCounts{}, causes: map[cause]*tally{}}
 	var causes []cause
 	for t := range img.Topics.All() {
@@ -62,10 +72,13 @@ func TakeCensus(img *image.Image, minISR func(topic string) int) *Census {
 		need := 0
 		for index, p := range t.Partitions {
 			if need == 0 && len(p.ISR) < len(p.Replicas) {
-				need = minISR(t.Name)
+				need = minISR.Of(t.Name)
 			}
 			name := Partition{Topic: t.Name, Partition: int32(index)}
 			state := PartitionState(p, need)
+			if minISR.CountsAdding && p.HasLeader() && len(p.ISR) < min(need, len(p.Replicas)) {
+				state = UnderMinISR
+			}
 			c.count(t.Name, p, state)
 			if p.IsReassigning() {
 				c.Reassigning = append(c.Reassigning, name)
@@ -131,12 +144,17 @@ const (
 
 var states = [...]string{Offline, UnderMinISR, UnderReplicated, InSync}
 
-// PartitionState returns the worst state that applies.
+// PartitionState returns the worst state that applies to a partition. It takes the minimum as an Ottla leader does: the
+// replicas that are being added count toward it only while the partition has eligible leader replicas.
 func PartitionState(p *image.Partition, minISR int) string {
+	replicas := len(p.Replicas)
+	if len(p.ELR) == 0 {
+		replicas -= len(p.AddingReplicas)
+	}
 	switch {
 	case !p.HasLeader():
 		return Offline
-	case len(p.ISR) < min(minISR, len(p.Replicas)):
+	case len(p.ISR) < min(minISR, replicas):
 		return UnderMinISR
 	case len(p.ISR) < len(p.Replicas)-len(p.AddingReplicas):
 		return UnderReplicated

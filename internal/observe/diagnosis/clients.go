@@ -1,40 +1,251 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
-// clientRules describes the setbacks of clients. A cluster that enforces its rules is healthy, so each is only a note.
-var clientRules = []struct {
-	kind          condition.SetbackKind
-	title, format string
-	next          []string
-}{
-	{condition.ClientRejected, "Brokers have recently rejected requests", "broker %d: %s: %s", nil},
-	{condition.ClientDenied, "The authorizer has recently denied requests", "node %d denied %s at %s", []string{"acls", "--list"}},
-	{
-		condition.ClientThrottled, "Quotas have recently throttled clients", "node %d delayed %s by %s",
-		[]string{"configs", "--describe", "--entity-type", "clients"},
-	},
-}
+// This file turns the troubles of clients into findings. A cluster that refuses a wrong request works as it should, so
+// none of these findings makes the cluster unhealthy.
 
-func (o *Observation) clientFindings() (all []Finding) {
-	for _, rule := range clientRules {
-		lines := o.setbacks(NoNode, rule.kind, rule.format)
-		if len(lines) == 0 {
-			continue
-		}
-		f := Finding{Severity: Note, Kind: Kind(rule.kind), Title: rule.title, Evidence: lines, Next: rule.next}
-		if len(lines) > MaxEvidence && !o.IsVerbose {
-			f.Evidence = append(f.Evidence[:MaxEvidence], fmt.Sprintf("at least %d more; the nodes' logs have them", len(lines)-MaxEvidence))
-			f.Next = []string{"explain", "problems"}
-		}
-		if rule.kind == condition.ClientThrottled {
-			f.Remedies = []string{"if that is not intended, raise the quota; it can be set for the entity types clients, users or ips"}
-		}
+const (
+	// The findings about clients that are printed in full: those that go on, and those that have ended.
+	maxOngoing, maxPast = 12, 5
+	// maxRefusals bounds the rows that one finding carries for programs.
+	maxRefusals = 20
+	// requestTimeout is the clients' default of request.timeout.ms. A quota that delays a client for longer fails its requests.
+	requestTimeout = 30 * time.Second
+)
+
+// applicationFindings returns the findings about clients and groups, each cause with its consequences.
+func (o *Observation) applicationFindings() (all []Finding) {
+	troubles := o.troubles()
+	groups := slices.Clone(o.Groups)
+	// A group whose members only get errors about their membership is explained by its own history.
+	troubles = slices.DeleteFunc(troubles, func(t *trouble) bool {
+		return t.isAboutMembership() && slices.ContainsFunc(groups, func(g Group) bool { return g.ID == t.first().Group })
+	})
+	for _, t := range troubles {
+		f := o.troubleFinding(t)
+		groups = slices.DeleteFunc(groups, func(g Group) bool {
+			if !t.stops(g) {
+				return false
+			}
+			f.Evidence = append(f.Evidence, fmt.Sprintf("as a result, group %q makes no progress", g.ID))
+			return true
+		})
 		all = append(all, f)
 	}
+	for _, g := range groups {
+		all = append(all, groupFinding(g))
+	}
+	return append(all, o.olderClientFindings()...)
+}
+
+func (o *Observation) troubleFinding(t *trouble) Finding {
+	first := t.first()
+	a := adviceFor(first.Refusal)
+	f := Finding{Severity: Note, Kind: Kind(first.Reason.ClientKind()), Title: t.title(a), Refusals: t.rows[:min(len(t.rows), maxRefusals)]}
+	f.Evidence = slices.Concat([]string{t.frequency(), t.origin()}, t.details(), o.holdersAt(t))
+	f.Evidence = slices.DeleteFunc(f.Evidence, func(line string) bool { return line == "" })
+	for _, c := range t.consequences {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("as a result, %s%s: %s", c.first().Reason, c.objects(), c.frequency()))
+	}
+	f.Remedies, f.Next = []string{a.remedy}, a.next(first.Refusal)
+	f.isPast = !t.isOngoing
+	isSlowedOnly := first.Reason == condition.Throttled && t.longestDelay() < requestTimeout && t.consequences == nil
+	switch {
+	case first.IsFromNode:
+		f.Kind = nodeRefused
+		f.Remedies = []string{cmp.Or(nodeRemedies[first.Reason], "repair what the other findings name; if there are none, the logs of both nodes say more")}
+		f.Next = nil
+		if t.isOngoing {
+			f.Severity = Risk
+		}
+	case t.isOngoing && isSlowedOnly:
+		f.gist = "a quota slows some clients"
+	case t.isOngoing:
+		f.Severity = Failing
+	}
+	return f
+}
+
+// some joins the first few of the distinct, non-empty values that a function takes from the rows.
+func (t *trouble) some(valueOf func(Refusal) string) string {
+	set := map[string]bool{}
+	for _, r := range t.rows {
+		set[valueOf(r)] = true
+	}
+	delete(set, "")
+	values := slices.Sorted(maps.Keys(set))
+	if len(values) > MaxEvidence {
+		return fmt.Sprintf("%s and %d more", strings.Join(values[:MaxEvidence], ", "), len(values)-MaxEvidence)
+	}
+	return strings.Join(values, ", ")
+}
+
+func quoted(name string) string {
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf("%q", name)
+}
+
+// labelled puts a label before a text, unless the text is empty.
+func labelled(label, text string) string {
+	if text == "" {
+		return ""
+	}
+	return label + text
+}
+
+// who names the trouble's clients by the most telling name that the nodes have.
+func (t *trouble) who() string {
+	return cmp.Or(
+		labelled("client ", t.some(func(r Refusal) string { return quoted(r.Client) })),
+		labelled("user ", t.some(func(r Refusal) string { return cmp.Or(quoted(r.Claimed), strings.TrimPrefix(r.User, "User:")) })),
+		labelled("a client at ", t.some(func(r Refusal) string { return r.Address })),
+		labelled("the producer ", t.some(func(r Refusal) string { return quoted(r.TransactionalID) })),
+		"a client")
+}
+
+// objects names the topics, groups and transactional ids, as in ` for topic "orders"`.
+func (t *trouble) objects() string {
+	parts := []string{
+		labelled("topic ", t.some(func(r Refusal) string { return quoted(r.Topic) })),
+		labelled("group ", t.some(func(r Refusal) string { return quoted(r.Group) })),
+	}
+	if t.first().Reason != condition.TransactionTimedOut { // who has named it
+		parts = append(parts, labelled("transactional id ", t.some(func(r Refusal) string { return quoted(r.TransactionalID) })))
+	}
+	return labelled(" for ", strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), " and "))
+}
+
+func (t *trouble) title(a advice) string {
+	first, who := t.first(), t.who()
+	what := cmp.Or(a.what, string(first.Reason)) + t.objects()
+	switch {
+	case first.IsFromNode:
+		return fmt.Sprintf("Requests of the node at %s have failed again and again: %s", t.some(func(r Refusal) string { return r.Address }), what)
+	case first.Reason == condition.Throttled && t.isOngoing:
+		return "A quota slows " + who
+	case first.Reason == condition.Throttled:
+		return "A quota has slowed " + who + " earlier"
+	case t.isOngoing:
+		return fmt.Sprintf("%s%s keeps failing: %s", strings.ToUpper(who[:1]), who[1:], what)
+	}
+	return fmt.Sprintf("%s%s has failed earlier: %s", strings.ToUpper(who[:1]), who[1:], what)
+}
+
+// frequency says how often, when and where, as in "68 times, first 1m10s ago and last 1s ago, in Produce on node 1".
+func (t *trouble) frequency() string {
+	var count int64
+	for _, r := range t.rows {
+		count += r.Count
+	}
+	firstAgo, lastAgo := t.ages()
+	text := fmt.Sprintf("%s, first %v ago and last %v ago,", plural.Count(count, "time"), firstAgo.Round(time.Second), lastAgo.Round(time.Second))
+	if count == 1 {
+		text = fmt.Sprintf("once, %v ago,", lastAgo.Round(time.Second))
+	}
+	nodes := t.some(func(r Refusal) string { return fmt.Sprint(r.Node) })
+	text += labelled(" in ", t.some(func(r Refusal) string { return r.Request }))
+	if strings.Contains(nodes, ",") {
+		return text + " on nodes " + nodes
+	}
+	return text + " on node " + nodes
+}
+
+// origin says as whom and from where the clients have come.
+func (t *trouble) origin() string {
+	text := labelled(" as ", t.some(func(r Refusal) string { return cmp.Or(labelled("user ", quoted(r.Claimed)), r.User) })) +
+		labelled(" from ", t.some(func(r Refusal) string { return r.Address })) +
+		labelled(" to listener ", t.some(func(r Refusal) string { return r.Listener }))
+	if text != "" && slices.ContainsFunc(t.rows, func(r Refusal) bool { return r.IsSummary }) {
+		text += "; there are more clients or topics than the nodes keep names for"
+	}
+	return labelled("connected", text)
+}
+
+// details returns a few of the nodes' own words about the cause.
+func (t *trouble) details() (lines []string) {
+	if t.first().Reason == condition.Throttled {
+		return []string{fmt.Sprintf("the latest delay was up to %v", t.longestDelay().Round(time.Millisecond))}
+	}
+	for _, r := range t.rows {
+		if len(lines) < MaxEvidence && r.Detail != "" && !slices.Contains(lines, r.Detail) {
+			lines = append(lines, r.Detail)
+		}
+	}
+	return lines
+}
+
+// holdersAt names who has the connections on a node that refuses further ones.
+func (o *Observation) holdersAt(t *trouble) []string {
+	if t.first().Reason != condition.TooManyConnections {
+		return nil
+	}
+	return o.holders(t.first().Node)
+}
+
+// holders names the clients with the most connections to a node.
+func (o *Observation) holders(node int32) (lines []string) {
+	clients := o.Reports()[node].Clients
+	if clients == nil {
+		return nil
+	}
+	for _, h := range clients.Holders {
+		who := cmp.Or(labelled("client ", quoted(h.Client)), "a client") + labelled(" of ", h.User)
+		lines = append(lines, fmt.Sprintf("%s at %s holds %s to listener %s of node %d", who, h.Address, plural.Count(h.Connections, "connection"), h.Listener, node))
+	}
+	return lines
+}
+
+// olderClientFindings covers nodes of release 0.10.0, which report their clients' failures without counts or times.
+func (o *Observation) olderClientFindings() (all []Finding) {
+	for _, rule := range []struct {
+		kind          condition.Reason
+		title, format string
+	}{
+		{condition.ClientRejected, "Brokers have recently rejected requests", "broker %d: %s: %s"},
+		{condition.ClientDenied, "The authorizer has recently denied requests", "node %d denied %s at %s"},
+		{condition.ClientThrottled, "Quotas have recently throttled clients", "node %d delayed %s by %s"},
+	} {
+		if lines := o.setbacks(NoNode, rule.kind, rule.format); lines != nil {
+			all = append(all, Finding{Severity: Note, Kind: Kind(rule.kind), Title: rule.title, Evidence: lines})
+		}
+	}
 	return all
+}
+
+// shorten replaces the findings about clients beyond the first few by one that counts them. The findings are sorted.
+func shorten(all []Finding) []Finding {
+	var ongoing, past, omitted int
+	all = slices.DeleteFunc(all, func(f Finding) bool {
+		switch {
+		case f.isPast:
+			past++
+		case f.Refusals != nil || f.Group != "":
+			ongoing++
+		default:
+			return false
+		}
+		isOmitted := (f.isPast && past > maxPast) || (!f.isPast && ongoing > maxOngoing)
+		if isOmitted {
+			omitted++
+		}
+		return isOmitted
+	})
+	if omitted == 0 {
+		return all
+	}
+	title := fmt.Sprintf("The list leaves out %s about clients", plural.Count(omitted, "further finding"))
+	return append(all, Finding{Severity: Note, Kind: moreFindings, Title: title, Next: []string{"explain", "problems"}})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 )
 
-// MaxEvidence bounds the lines of one kind that a finding spells out.
+// MaxEvidence is how many conditions, topics or clients a finding names before it only counts the others.
 const MaxEvidence = 3
 
 func severityOf(d condition.Description) Severity {
@@ -56,6 +56,12 @@ func (o *Observation) conditionFinding(node int32, conditions []condition.Condit
 	if d.Remedy != "" {
 		f.Remedies = []string{d.Remedy}
 	}
+	if d.Kind == condition.ConnectionLimit {
+		f.Evidence = append(f.Evidence, o.holders(node)...)
+	}
+	if d.Kind == condition.DamagedReplica && slices.ContainsFunc(conditions, o.isOnlyCopy) {
+		f.Remedies = append(f.Remedies, onlyCopyIsDamaged)
+	}
 	switch c := conditions[0]; {
 	case c.Topic != "" && !o.hides(c.Topic):
 		f.Next = explainPartition(Partition{Topic: c.Topic, Partition: c.Partition})
@@ -67,12 +73,36 @@ func (o *Observation) conditionFinding(node int32, conditions []condition.Condit
 	return f
 }
 
+const onlyCopyIsDamaged = "a partition without another replica cannot be repaired, and a move cannot copy past the damage. " +
+	"Restore its topic from a backup, or give the damaged records up with ottla.log.repair.discard.segments; only then add replicas"
+
+// isOnlyCopy reports whether a condition is about a partition that has one replica, apart from those that are being added.
+func (o *Observation) isOnlyCopy(c condition.Condition) bool {
+	if o.Image == nil {
+		return false
+	}
+	p := o.Image.Topics.Partition(c.Topic, c.Partition)
+	return p != nil && len(p.Replicas)-len(p.AddingReplicas) == 1
+}
+
+// damagedOnlyCopies returns the partitions whose only replica is damaged.
+func (o *Observation) damagedOnlyCopies() (all []Partition) {
+	for _, report := range o.Reports() {
+		for _, c := range report.Conditions {
+			if c.Kind == condition.DamagedReplica && o.isOnlyCopy(c) {
+				all = append(all, Partition{Topic: c.Topic, Partition: c.Partition})
+			}
+		}
+	}
+	return all
+}
+
 func describeLogDirs(broker int32) []string {
 	return []string{"log-dirs", "--describe", "--broker-list", fmt.Sprint(broker)}
 }
 
-// setbackFindings covers the nodes that refuse each other. A client can be denied too, so a denial is only
-// a risk until it has symptoms.
+// setbackFindings covers the nodes that refuse each other. A denial of ClusterAction can also be a client's mistake, so it
+// counts only as a risk. It gets a higher severity when groupSymptoms finds a symptom of it, such as a replica that is behind.
 func (o *Observation) setbackFindings() (all []Finding) {
 	denials := slices.Concat(
 		o.setbacks(NoNode, condition.DeniedClusterAction, "node %d denies ClusterAction to %s, for %s"),
@@ -101,8 +131,9 @@ func (o *Observation) failedConnections(node int32) []string {
 	return o.setbacks(node, condition.ConnectFailed, "node %d cannot connect to %s: %s")
 }
 
-// setbacks formats the node, subject and detail of a few setbacks of one node, or with NoNode of all.
-func (o *Observation) setbacks(node int32, kind condition.SetbackKind, format string) (lines []string) {
+// setbacks returns a line for each subject of one kind of setback, from one node's report, or with NoNode from all reports.
+// The format takes the id of the reporting node, the subject and the detail.
+func (o *Observation) setbacks(node int32, kind condition.Reason, format string) (lines []string) {
 	reports := o.Reports()
 	seen := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {

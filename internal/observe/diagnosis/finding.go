@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -11,57 +12,98 @@ import (
 // Severity orders findings, worst first.
 type Severity int
 
-// The first two severities make a cluster unhealthy.
+// The severities. Only Outage and Degraded make a cluster unhealthy.
 const (
 	Outage   Severity = iota // some clients cannot read or write, or the metadata cannot change
 	Degraded                 // something has failed, and the cluster still serves
 	Unknown                  // the observer cannot see the cluster
+	Failing                  // the cluster works, and an application fails all the same
 	Risk                     // nothing has failed yet
 	Note                     // part of normal operation
 )
 
 func (s Severity) String() string {
-	return [...]string{"outage", "degraded", "unknown", "risk", "note"}[s]
+	return [...]string{"outage", "degraded", "unknown", "failing", "risk", "note"}[s]
 }
 
-// Kind names a cause. Programs read it, so it never changes. A node's condition keeps its own kind.
+// Kind names a cause. Programs read kinds in the JSON of `ottla health`, so their values never change. A finding that
+// comes from a node's condition has the kind of that condition.
 type Kind string
 
 const (
-	unreachable        Kind = "unreachable"
-	wrongNode          Kind = "wrong_node"
-	separateClusters   Kind = "separate_clusters"
-	separateQuorums    Kind = "separate_quorums"
-	noVoters           Kind = "no_voters"
-	fewerVoters        Kind = "fewer_voters"
-	noController       Kind = "no_active_controller"
-	voterBehind        Kind = "voter_behind"
-	nodesDenied        Kind = "nodes_denied"
-	nodeLoginFails     Kind = "node_login_fails"
-	brokerDown         Kind = "broker_down"
-	directoryOffline   Kind = "directory_offline"
-	noLeader           Kind = "no_leader"
-	replicaBehind      Kind = "replica_behind"
-	uncleanElection    Kind = "unclean_election"
-	reassignmentStuck  Kind = "reassignment_stuck"
-	reassignmentRuns   Kind = "reassignment_runs"
-	leaderNotPreferred Kind = "leader_not_preferred"
-	singleReplica      Kind = "single_replica"
-	singleCoordinator  Kind = "internal_single_replica"
-	cutOffBroker            = Kind(condition.ControllerUnreachable)
+	unreachable         Kind = "unreachable"
+	wrongNode           Kind = "wrong_node"
+	separateClusters    Kind = "separate_clusters"
+	separateQuorums     Kind = "separate_quorums"
+	noVoters            Kind = "no_voters"
+	fewerVoters         Kind = "fewer_voters"
+	noController        Kind = "no_active_controller"
+	voterBehind         Kind = "voter_behind"
+	nodesDenied         Kind = "nodes_denied"
+	nodeLoginFails      Kind = "node_login_fails"
+	brokerDown          Kind = "broker_down"
+	directoryOffline    Kind = "directory_offline"
+	noLeader            Kind = "no_leader"
+	replicaBehind       Kind = "replica_behind"
+	uncleanElection     Kind = "unclean_election"
+	reassignmentStuck   Kind = "reassignment_stuck"
+	reassignmentRuns    Kind = "reassignment_runs"
+	leaderNotPreferred  Kind = "leader_not_preferred"
+	singleReplica       Kind = "single_replica"
+	singleCoordinator   Kind = "internal_single_replica"
+	uncleanRestarts     Kind = "unclean_restarts"
+	nodeRefused         Kind = "node_refused"
+	listenerUnreachable Kind = "listener_unreachable"
+	groupStuck          Kind = "group_stuck"
+	groupBlocked        Kind = "group_blocked"
+	groupRebalancing    Kind = "group_rebalancing"
+	moreFindings        Kind = "more_findings"
+	cutOffBroker             = Kind(condition.ControllerUnreachable)
 )
 
 // Finding is one cause with all that it affects. Its texts have no final period.
 type Finding struct {
 	Severity Severity
 	Kind     Kind
-	Node     *int32 // nil unless it is about one node
+	Node     *int32 // nil unless the finding is about one node
 	Title    string
 	Evidence []string
 	Affected Affected
 	Remedies []string
-	// Next is the arguments of an ottla command that only reads and tells more, or nil.
+	// Next has the arguments of an ottla command that tells more and changes nothing. It is nil if there is no such command.
 	Next []string
+
+	// Refusals has some of the nodes' rows behind a finding about a client. Group is the id of a group that makes no progress.
+	Refusals []Refusal
+	Group    string
+
+	isPast bool   // the client's failures have ended
+	gist   string // what the first line of a report adds for this finding; empty for a failing application, which is counted
+}
+
+// Summary is what the first line of a report says beside the health of the cluster.
+type Summary struct {
+	FailingApplications int
+	// Troubles has phrases such as "2 applications are failing".
+	Troubles []string
+}
+
+func summarize(all []Finding) (s Summary) {
+	for _, f := range all {
+		switch {
+		case f.gist != "" && !slices.Contains(s.Troubles, f.gist):
+			s.Troubles = append(s.Troubles, f.gist)
+		case f.gist == "" && f.Severity == Failing:
+			s.FailingApplications++
+		}
+	}
+	switch {
+	case s.FailingApplications == 1:
+		s.Troubles = slices.Insert(s.Troubles, 0, "1 application is failing")
+	case s.FailingApplications > 1:
+		s.Troubles = slices.Insert(s.Troubles, 0, fmt.Sprint(s.FailingApplications, " applications are failing"))
+	}
+	return s
 }
 
 // IsAboutQuorum reports whether a finding bears on the controllers.
@@ -69,7 +111,8 @@ func (f Finding) IsAboutQuorum() bool {
 	return slices.Contains([]Kind{separateClusters, separateQuorums, noVoters, fewerVoters, noController, voterBehind, nodesDenied, nodeLoginFails}, f.Kind)
 }
 
-// IsBeyondMetadata reports whether a finding is a failure that bears on some brokers, and that the metadata does not show.
+// IsBeyondMetadata reports whether a finding is a failure that the metadata does not show, and that affects one of the given
+// brokers. An unreachable address is an example, and so is a quorum without a leader.
 func (f Finding) IsBeyondMetadata(brokers []int32) bool {
 	if f.Kind == unreachable || f.Kind == wrongNode {
 		return f.Node != nil && slices.Contains(brokers, *f.Node)
@@ -77,12 +120,13 @@ func (f Finding) IsBeyondMetadata(brokers []int32) bool {
 	return f.IsAboutQuorum() && f.Kind != voterBehind && f.Severity <= Degraded
 }
 
-// IsCondition reports whether a node has raised the finding itself.
+// IsCondition reports whether the finding comes from a condition that a node has raised, and not from the observer's rules.
 func (f Finding) IsCondition() bool {
 	return slices.ContainsFunc(condition.Kinds, func(d condition.Description) bool { return Kind(d.Kind) == f.Kind })
 }
 
-// explanations lists which causes explain which symptoms, the deepest cause first.
+// explanations lists which kinds of findings are symptoms of which others. The rules apply in this order, so a deeper cause
+// comes first. With isSameNode, the cause explains only the symptoms of its own node.
 var explanations = []struct {
 	cause      Kind
 	symptoms   []Kind
@@ -93,6 +137,7 @@ var explanations = []struct {
 	{cause: separateQuorums, symptoms: []Kind{fewerVoters}},
 	{cause: noVoters, symptoms: []Kind{noController}},
 	{cause: brokerDown, symptoms: []Kind{voterBehind, cutOffBroker}, isSameNode: true},
+	{cause: Kind(condition.ConnectionLimit), symptoms: []Kind{unreachable, replicaBehind}, isSameNode: true},
 	{cause: unreachable, symptoms: []Kind{voterBehind, replicaBehind}, isSameNode: true},
 	{cause: noController, symptoms: []Kind{cutOffBroker}},
 	{cause: nodesDenied, symptoms: []Kind{noController, voterBehind, cutOffBroker, replicaBehind}},
@@ -103,16 +148,26 @@ var explanations = []struct {
 	{cause: Kind(condition.DiskStalled), symptoms: []Kind{voterBehind, replicaBehind, Kind(condition.BrokerDemoted)}, isSameNode: true},
 }
 
-// Findings applies all rules.
+// Findings applies all rules to the observation, and returns the findings, the worst first.
 func (o *Observation) Findings() []Finding {
-	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(),
-		o.partitionFindings(), o.conditionFindings(), o.clientFindings())
-	all = groupSymptoms(all)
-	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	all, _ := o.Diagnose()
 	return all
 }
 
-// groupSymptoms moves each finding that another one explains into that one.
+// Diagnose is Findings with a summary, which also counts the findings that the list leaves out.
+func (o *Observation) Diagnose() ([]Finding, Summary) {
+	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
+		o.conditionFindings(), o.restartFindings(), o.listenerFindings(), o.applicationFindings())
+	all = groupSymptoms(all)
+	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	summary := summarize(all)
+	if !o.IsVerbose {
+		all = shorten(all)
+	}
+	return all, summary
+}
+
+// groupSymptoms removes each finding that is a symptom of another finding, and adds it to the evidence of its cause.
 func groupSymptoms(all []Finding) []Finding {
 	for _, rule := range explanations {
 		for i := 0; i < len(all); i++ {

@@ -11,7 +11,8 @@ import (
 
 // This file finds the mistakes of storage format that keep nodes from becoming one cluster.
 
-// formatAgain never offers --initial-controllers beside a quorum that works: an empty voter with its old directory id can lose metadata.
+// formatAgain returns the advice to format nodes again. While a quorum works, the advice never has --initial-controllers:
+// that flag would give an empty voter its old directory id, and the quorum could then lose committed metadata.
 func (o *Observation) formatAgain() string {
 	if o.Quorum != nil && o.Quorum.Leader != NoNode {
 		return "change nothing on the nodes that hold your data. For each node that was formatted wrongly: set its directory aside, and format a new one " +
@@ -81,8 +82,8 @@ func (o *Observation) identities() (all []*condition.Identity) {
 	return all
 }
 
-// separateQuorums looks for leaders of which one is no voter to the other. Two leaders within one voter set
-// are only an election that took place during the observation.
+// separateQuorums looks for two leaders of which one is missing from the other's voter set. If both leaders are in the same voter
+// set, an election has merely taken place during the observation.
 func (o *Observation) separateQuorums() []Finding {
 	leaders := slices.DeleteFunc(o.identities(), func(self *condition.Identity) bool { return self.Leader != self.NodeID })
 	var evidence []string

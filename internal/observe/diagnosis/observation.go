@@ -15,26 +15,31 @@ const NoNode int32 = -1
 type Observation struct {
 	Nodes  []Node
 	Quorum *Quorum
-	// Image has at least the brokers and the partitions, and Census is its census.
+	// Image has at least the brokers and the partitions. Census counts the partitions of that image.
 	Image  *image.Image
 	Census *Census
 	// HasUnknownMoves is set if the image cannot tell a replica that is being added from one that is behind.
 	HasUnknownMoves bool
+	// Emptied lists the fenced brokers that are known to have no replica.
+	Emptied []int32
+	// Listeners are the listeners that the observer does not use itself, and Groups the groups that make no progress.
+	Listeners []Listener
+	Groups    []Group
 
 	// History, if set, returns the metadata log.
 	History func() *explain.Ledger
 	// IsHidden, if set, selects the topics that the findings must not name.
 	IsHidden func(topic string) bool
-	// IsVerbose lists every condition in place of a few of each kind.
+	// IsVerbose makes the findings list every condition and every client, in place of the first few.
 	IsVerbose bool
 }
 
 // Node is the result of contacting one listener.
 type Node struct {
-	ID           int32 // as the cluster advertises it, or NoNode
+	ID           int32 // the id that the cluster advertises for this address, or NoNode
 	Address      string
 	IsController bool
-	IsNamed      bool // by the user
+	IsNamed      bool // the user has named this address
 	Failure      *Failure
 	ClusterID    string
 	Report       *condition.Report
@@ -42,7 +47,7 @@ type Node struct {
 	QuorumError string
 }
 
-// Step is one step on the way to a node.
+// Step is one of the steps that a request to a node takes, from the lookup of its name to its response.
 type Step string
 
 // The steps, in their order.
@@ -55,19 +60,19 @@ const (
 	Response   Step = "response"
 )
 
-// Failure is the first step that has failed.
+// Failure names the first step on the way to a node that has failed, and its error.
 type Failure struct {
 	Step   Step
 	Detail string
 }
 
-// Quorum is the view of the leader or, without one, of the controllers that respond.
+// Quorum is the state of the quorum as its leader describes it. Without a leader, the state comes from the controllers that respond.
 type Quorum struct {
 	Leader, Epoch int32
 	Voters        []Voter
-	// IsGuessed is set if no controller has reported the voter set, so that Voters are the named controllers.
+	// IsGuessed is set if no controller has reported the voter set. Voters then lists the controllers that the user has named.
 	IsGuessed bool
-	// Elsewhere are addresses outside the voter set at which its silent voters respond.
+	// Elsewhere has the addresses at which voters do respond, although they are silent at their addresses in the voter set.
 	Elsewhere []string
 }
 
@@ -75,7 +80,7 @@ type Quorum struct {
 type Voter struct {
 	ID       int32
 	IsSilent bool
-	// State is empty for a voter that follows a leader closely.
+	// State describes what is wrong with the voter. It is empty for a voter that follows its leader closely.
 	State string
 }
 
@@ -100,12 +105,15 @@ func (n Node) Self() *condition.Identity {
 	return n.Report.Identity
 }
 
-// Reports returns the report of each node that gave one, by the id that it gives itself.
+// Reports returns the nodes' reports by node id. The id is the one in the report, because an address can lead to another
+// node than the cluster advertises there.
 func (o *Observation) Reports() map[int32]*condition.Report {
 	reports := map[int32]*condition.Report{}
 	for _, n := range o.Nodes {
 		if self := n.Self(); self != nil {
-			reports[self.NodeID] = n.Report
+			if reports[self.NodeID] == nil || reports[self.NodeID].Clients == nil { // the user's rights can differ by listener
+				reports[self.NodeID] = n.Report
+			}
 		} else if n.Report != nil && n.ID != NoNode {
 			reports[n.ID] = n.Report
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
-// internalTopics says who depends on each internal topic.
+// internalTopics names, for each internal topic, the clients that stop when the topic takes no writes.
 var internalTopics = map[string]string{
 	"__consumer_offsets": "groups", "__transaction_state": "transactional producers", "__share_group_state": "share groups",
 	"__remote_log_metadata": "tiered partitions",
@@ -72,7 +72,8 @@ func (o *Observation) describe(f *Finding, why cause) {
 		o.describeDown(f, why.broker)
 	case directoryOffline:
 		f.Title = fmt.Sprintf("Broker %d has an offline log directory", why.broker)
-		f.Remedies = []string{"its log has the I/O error; repair the disk and restart the broker. Keep the disk while one of its partitions is offline"}
+		f.Remedies = []string{"its log has the I/O error; repair the disk and restart the broker. A new disk first needs ottla storage format --ignore-formatted. " +
+			"Keep the old disk while one of its partitions is offline"}
 		f.Next = describeLogDirs(why.broker)
 	case replicaBehind:
 		o.describeBehind(f, why.broker)
@@ -89,15 +90,24 @@ func (o *Observation) describe(f *Finding, why cause) {
 	case reassignmentRuns:
 		f.Severity = Note
 		f.Title = "Reassignments are in progress"
-		f.Evidence = o.throttles(f.Affected)
-		if f.Evidence != nil {
-			f.Remedies = []string{"if a move is too slow, repeat its command with a higher --throttle; ottla reassign-partitions --execute also needs --additional"}
-		}
+		o.describeMoves(f)
 		f.Next = listMoves
 	default:
 		f.Severity = Note
 		f.Title = "The preferred replica does not lead"
 		f.Remedies = []string{"wait for leader.imbalance.check.interval.seconds, or run ottla leader-election --election-type preferred --all-topic-partitions"}
+	}
+}
+
+func (o *Observation) describeMoves(f *Finding) {
+	damaged := o.damagedOnlyCopies()
+	if at := slices.IndexFunc(o.Census.Reassigning, func(p Partition) bool { return slices.Contains(damaged, p) }); at >= 0 {
+		f.Evidence = []string{fmt.Sprintf("the move of %s cannot finish, because its only replica is damaged; a higher throttle does not help", o.Census.Reassigning[at])}
+		return
+	}
+	if topic := o.throttledTopic(f.Affected); topic != "" {
+		f.Evidence = []string{throttleEvidence(topic)}
+		f.Remedies = []string{"if a move is too slow, repeat its command with a higher --throttle; ottla reassign-partitions --execute also needs --additional"}
 	}
 }
 
@@ -124,6 +134,10 @@ func (o *Observation) describeDown(f *Finding, broker int32) {
 	if cure != "" {
 		f.Remedies = []string{cure}
 	}
+	if slices.Contains(o.Emptied, broker) {
+		f.Severity = Risk
+		f.Evidence = append(f.Evidence, "it has no replicas, so no partition depends on it")
+	}
 	if o.Census.Brokers[broker] == nil {
 		f.Remedies = append(f.Remedies, fmt.Sprintf("if it was emptied and retired, run ottla cluster unregister --id %d", broker))
 	}
@@ -131,26 +145,39 @@ func (o *Observation) describeDown(f *Finding, broker int32) {
 
 func (o *Observation) describeBehind(f *Finding, broker int32) {
 	f.Title = fmt.Sprintf("Broker %d is not fenced, but is out of sync", broker)
-	f.Evidence = slices.Concat(o.failedConnections(broker), o.throttles(f.Affected))
+	f.Evidence = o.failedConnections(broker)
 	f.Remedies = []string{"a broker that has just returned catches up by itself; otherwise check its log, its disks and its network to the leaders"}
+	if topic := o.throttledTopic(f.Affected); topic != "" {
+		f.Evidence = append(f.Evidence, throttleEvidence(topic))
+		f.Remedies = []string{fmt.Sprintf("the throttle also slows a replica that has fallen behind, and can keep it from ever catching up. Unless a move still needs it, "+
+			"remove it with ottla configs --alter --topic %s --delete-config %s,%s", topic, leaderThrottle, followerThrottle)}
+	}
 	if o.HasUnknownMoves && f.Affected.UnderMinISR == 0 {
 		f.Severity = Unknown
 		f.Evidence = append(f.Evidence, "the reassignments could not be listed, so these may be replicas that are being added")
 	}
 }
 
-// throttles names the first affected topic that has a replication throttle.
-func (o *Observation) throttles(a Affected) []string {
+// The settings of a topic that select its throttled replicas.
+const leaderThrottle, followerThrottle = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"
+
+// throttledTopic returns the first affected topic that has a replication throttle, or "".
+func (o *Observation) throttledTopic(a Affected) string {
 	for _, p := range a.Examples {
 		settings := o.Image.Configs.Get(image.ResourceTopic, p.Topic)
-		if settings["leader.replication.throttled.replicas"]+settings["follower.replication.throttled.replicas"] != "" {
-			return []string{fmt.Sprintf("topic %s has a replication throttle; ottla configs --describe --entity-type brokers shows the rates", p.Topic)}
+		if settings[leaderThrottle]+settings[followerThrottle] != "" {
+			return p.Topic
 		}
 	}
-	return nil
+	return ""
 }
 
-// singleReplicas is empty for a cluster of one broker, which has no choice.
+func throttleEvidence(topic string) string {
+	return fmt.Sprintf("topic %s has a replication throttle; ottla configs --describe --entity-type brokers shows the rates", topic)
+}
+
+// singleReplicas covers the topics with replication factor 1. It reports nothing in a cluster of one broker, which cannot have
+// more replicas. It also leaves out a topic whose only replica is damaged, because no replica can be added to that topic.
 func (o *Observation) singleReplicas() (all []Finding) {
 	brokers := len(slices.Collect(o.Image.Cluster.Brokers()))
 	if brokers < 2 {
@@ -158,7 +185,11 @@ func (o *Observation) singleReplicas() (all []Finding) {
 	}
 	remedies := []string{fmt.Sprintf("while all brokers run, add replicas with ottla rebalance --topic NAME --replication-factor %d --execute", min(brokers, 3))}
 	var topics []string
+	damaged := o.damagedOnlyCopies()
 	for _, topic := range slices.DeleteFunc(slices.Clone(o.Census.unreplicated), o.hides) {
+		if slices.ContainsFunc(damaged, func(p Partition) bool { return p.Topic == topic }) {
+			continue
+		}
 		if internalTopics[topic] == "" {
 			topics = append(topics, topic)
 			continue

@@ -31,10 +31,14 @@ func (o *Observation) quorumFindings() (all []Finding) {
 		if v.IsSilent {
 			f.Severity = Degraded
 			f.Title = fmt.Sprintf("Controller %d is silent", v.ID)
+			if o.Reports()[v.ID] != nil {
+				f.Title = fmt.Sprintf("Controller %d runs, but does not fetch from the leader", v.ID)
+			}
+			f.Evidence = append(f.Evidence, o.failedConnections(v.ID)...)
 			f.Evidence = append(f.Evidence, fmt.Sprintf("%d of %d voters are left, and the quorum needs %d", q.Responding(), len(q.Voters), q.Majority()))
 			f.Remedies = []string{"start it with its disk; if it runs, its log says whom it cannot reach"}
 		}
-		if v.IsSilent && q.Responding() < q.Majority() { // the leader has yet to resign
+		if v.IsSilent && q.Responding() < q.Majority() { // the leader has lost its majority, and has not resigned yet
 			f.Severity = Outage
 		}
 		all = append(all, f)
@@ -49,7 +53,8 @@ func (o *Observation) lacksController() bool {
 	return o.Quorum.Leader == NoNode
 }
 
-// cutOffBrokers leaves out the brokers that report the same as a condition.
+// cutOffBrokers covers the brokers that could not get a description of the quorum from its leader. It leaves out a broker that
+// has raised the condition controller_unreachable, which is a finding already.
 func (o *Observation) cutOffBrokers() (all []Finding) {
 	isReported := func(c condition.Condition) bool { return c.Kind == condition.ControllerUnreachable }
 	for _, n := range o.Nodes {
@@ -64,7 +69,7 @@ func (o *Observation) cutOffBrokers() (all []Finding) {
 	return all
 }
 
-// unseenQuorum covers brokers that reach no active controller, while the observer reaches no controller at all.
+// unseenQuorum covers the case in which the brokers reach no active controller, and the observer cannot ask any controller why.
 func (o *Observation) unseenQuorum() []Finding {
 	f := Finding{
 		Severity: Outage, Kind: noController, Title: "The brokers get no response from an active controller",
@@ -101,7 +106,7 @@ func (o *Observation) leaderless() Finding {
 	f := Finding{Severity: Outage, Kind: noController}
 	f.Title = "No controller leads."
 	if len(q.Voters)-q.Responding() >= q.Majority() || q.IsGuessed {
-		f.Title = "No controller that responds has a leader." // the silent ones could have elected one
+		f.Title = "No controller that responds has a leader." // the silent controllers could have elected a leader among themselves
 	}
 	if q.IsGuessed {
 		f.Title += fmt.Sprintf(" %d of the %d named controllers respond; none reports the voter set", q.Responding(), len(q.Voters))

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// stepTexts has the result of each failed step, and its remedy for an address that the user has named.
+// stepTexts has two texts for each step that can fail: the end of a sentence about the address, and a remedy.
 var stepTexts = map[Step]struct{ result, remedy string }{
 	Name:       {"has a host name that does not resolve here", "check the host name, and this machine's DNS"},
 	Connection: {"takes no connection from here", "check that the node runs and listens on that address, and that no firewall is in the way"},
@@ -18,7 +18,7 @@ var stepTexts = map[Step]struct{ result, remedy string }{
 		"and a broker that starts serves nobody until an active controller has admitted it"},
 }
 
-// reachFindings covers the way from the observer to the brokers, and to the addresses that the user has named.
+// reachFindings covers the brokers, and the addresses that the user has named, to which the observer cannot get through.
 func (o *Observation) reachFindings() (all []Finding) {
 	for _, n := range o.Nodes {
 		switch {
@@ -85,16 +85,17 @@ func (o *Observation) unreachableBroker(n Node) Finding {
 	}
 	for _, other := range o.Nodes {
 		if self := other.Self(); self != nil && self.NodeID == n.ID && !other.IsController {
+			f.Title = fmt.Sprintf("Broker %d runs, but its address %s", n.ID, texts.result)
 			f.Evidence = append(f.Evidence, "the same broker does respond at "+other.Address)
-			slices.Reverse(f.Remedies) // it runs, so its address is the likelier cause
+			slices.Reverse(f.Remedies) // the broker runs, so its advertised address is the likelier cause
 			break
 		}
 	}
 	return f
 }
 
-// misdirected finds an advertised address that leads to another broker. Kafka's brokers do not name
-// themselves, so only a shared address shows it there.
+// misdirected finds an advertised address that leads to another broker. An Ottla broker names itself in its report. A Kafka
+// broker does not, so on Kafka the mistake shows only if two brokers advertise the same address.
 func (o *Observation) misdirected(n Node) []Finding {
 	var evidence string
 	first := slices.IndexFunc(o.Nodes, func(other Node) bool { return other.Address == n.Address && other.ID != NoNode && !o.isDown(other.ID) })

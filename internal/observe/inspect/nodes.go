@@ -40,7 +40,7 @@ func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeSta
 		return s, err
 	}
 	s.Time, s.Conditions = i.n.Env().Now(), condition.NewReport(i.n.Conditions().All())
-	s.Conditions.Setbacks = i.n.Conditions().Setbacks()
+	s.Conditions.Time, s.Conditions.Setbacks = s.Time, i.n.Conditions().Setbacks()
 	after, wanted := have[i.n.ID()]
 	s.Quorum.Steps = slices.DeleteFunc(s.Quorum.Steps, func(step raft.Step) bool { return !wanted || step.Time <= after })
 	if c := i.n.Controller(); c != nil && c.Active() {

@@ -1,6 +1,8 @@
 package monitor
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -14,6 +16,11 @@ func (c *collector) conditions(e *exposition) {
 		now, ever := c.n.Conditions().Count(d.Kind)
 		active(float64(now), string(d.Kind))
 		raised(float64(ever), string(d.Kind))
+	}
+	refusals := e.family(counter, "ottla_refusals_total", "Failed requests and connections of clients and other nodes, without the routine ones; see ottla health.", "reason")
+	totals := c.n.Conditions().RefusalTotals()
+	for _, reason := range slices.Sorted(maps.Keys(totals)) {
+		refusals(float64(totals[reason]), string(reason))
 	}
 	c.balancer(e)
 	c.mirrors(e)

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -32,12 +32,12 @@ func (l *auditLog) record(ctx *rpc.Context, a acl.Action, d acl.Decision) {
 	level, message, skipped := slog.LevelDebug, "Allowed operation", 0
 	if !d.Allowed {
 		l.denied.Add(1)
+		ctx.Explain(denial{a, d})
 		var ok bool
 		if skipped, ok = l.admit(); !ok {
 			return
 		}
 		level, message = slog.LevelInfo, "Denied operation"
-		noteDenial(ctx, a)
 	}
 	log := l.env.Logger()
 	if !log.Enabled(context.Background(), level) {
@@ -57,13 +57,31 @@ func (l *auditLog) record(ctx *rpc.Context, a acl.Action, d acl.Decision) {
 	log.LogAttrs(context.Background(), level, message, attrs...)
 }
 
-// noteDenial leaves out the cluster and settings, for which clients and tools ask although they can do without.
-func noteDenial(ctx *rpc.Context, a acl.Action) {
-	if a.ResourceType == acl.ResourceCluster || a.Operation == acl.DescribeConfigs {
-		return
+// denial is the cause of an authorization error. Its text is made only if the table of refusals needs it.
+type denial struct {
+	action   acl.Action
+	decision acl.Decision
+}
+
+func (d denial) Error() string {
+	what := fmt.Sprintf("%s on %s:%.250s", acl.OperationText(d.action.Operation), acl.ResourceText(d.action.ResourceType), d.action.ResourceName)
+	if d.decision.ACL != nil {
+		return fmt.Sprintf("an ACL denies %s: %s", what, d.decision.ACL)
 	}
-	what := fmt.Sprintf("%s on %s:%.150s to %s", acl.OperationText(a.Operation), acl.ResourceText(a.ResourceType), a.ResourceName, a.Principal)
-	ctx.Conditions.NoteSetback(condition.ClientDenied, what, a.Address)
+	return "no ACL allows " + what
+}
+
+// Unwrap returns the protocol error with which a request usually fails after this denial.
+func (d denial) Unwrap() error {
+	switch d.action.ResourceType {
+	case acl.ResourceTopic:
+		return kerr.TopicAuthorizationFailed
+	case acl.ResourceGroup:
+		return kerr.GroupAuthorizationFailed
+	case acl.ResourceTransactionalID:
+		return kerr.TransactionalIdAuthorizationFailed
+	}
+	return kerr.ClusterAuthorizationFailed
 }
 
 // admit reports whether a denial is logged, and how many before it were not.

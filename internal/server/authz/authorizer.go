@@ -114,7 +114,10 @@ func (a *Authorizer) Authorize(ctx *rpc.Context, operation, resourceType int8, n
 		a.audit.record(ctx, act, d)
 	}
 	if audit && !d.Allowed && operation == acl.ClusterAction {
-		a.Conditions.NoteSetback(condition.DeniedClusterAction, ctx.Principal, protocol.Lookup(ctx.APIKey).Name+" from "+ctx.RemoteAddr)
+		a.Conditions.Refuse(condition.Refusal{
+			Case:   condition.Case{Reason: condition.DeniedClusterAction, User: ctx.Principal},
+			Detail: protocol.Lookup(ctx.APIKey).Name + " from " + ctx.RemoteAddr,
+		})
 	}
 	return d.Allowed
 }

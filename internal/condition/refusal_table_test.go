@@ -1,0 +1,125 @@
+package condition
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func setAt() (*Set, *time.Time) {
+	now := time.Unix(1_800_000_000, 0)
+	return NewSet(func() time.Time { return now }), &now
+}
+
+func TestARowHasACountAndTimes(t *testing.T) {
+	s, now := setAt()
+	began := *now
+	for range 3 {
+		for range 10 {
+			s.Refuse(Refusal{Case: Case{Reason: "MESSAGE_TOO_LARGE", Client: "shop", Topic: "orders"}})
+		}
+		*now = now.Add(2 * time.Second)
+	}
+	rows := s.Refusals()
+	if len(rows) != 1 || rows[0].Count != 30 || rows[0].Occasions != 3 || !rows[0].First.Equal(began) || rows[0].Last.Sub(began) != 4*time.Second {
+		t.Errorf("the rows are %+v", rows)
+	}
+	*now = now.Add(refusalLifetime)
+	if rows, totals := s.Refusals(), s.RefusalTotals(); rows != nil || totals["MESSAGE_TOO_LARGE"] != 30 {
+		t.Errorf("ten minutes later, the rows are %+v and the totals %v", rows, totals)
+	}
+}
+
+func TestRoutineFailuresAreReportedOnlyIfTheyLast(t *testing.T) {
+	for name, c := range map[string]struct {
+		bursts       int
+		burst, pause time.Duration
+		isReported   bool
+	}{
+		"an election":                      {1, 10 * time.Second, 0, false},
+		"a rolling restart of 30 brokers":  {30, time.Second, 6 * time.Second, false},
+		"a slow rolling restart":           {10, 20 * time.Second, 20 * time.Second, false},
+		"a client that retries all along":  {1, 35 * time.Second, 0, true},
+		"a client with a backoff of 3 sec": {12, 0, 3 * time.Second, true},
+	} {
+		s, now := setAt()
+		isReported := false
+		for range c.bursts {
+			for end := now.Add(c.burst); ; *now = now.Add(100 * time.Millisecond) {
+				s.Refuse(Refusal{Case: Case{Reason: "NOT_LEADER_OR_FOLLOWER", IsRoutine: true}})
+				isReported = isReported || s.Refusals() != nil || len(s.RefusalTotals()) > 0
+				if !now.Add(100 * time.Millisecond).Before(end) {
+					break
+				}
+			}
+			*now = now.Add(c.pause)
+		}
+		if isReported != c.isReported {
+			t.Errorf("%s: reported: %v", name, isReported)
+		}
+	}
+}
+
+func TestANoisyClientKeepsNobodyOut(t *testing.T) {
+	victim := Case{Reason: "TOPIC_AUTHORIZATION_FAILED", Client: "shop", User: "User:a", Address: "10.0.0.1", Topic: "orders"}
+	for name, noise := range map[string]func(c *Case, i int){
+		"client ids at another address": func(c *Case, i int) { c.Client, c.Address = fmt.Sprint(i), "10.0.0.2" },
+		"client ids of another user":    func(c *Case, i int) { c.Client, c.User, c.Topic = fmt.Sprint(i), "User:b", fmt.Sprint(i) },
+		"topics of another client":      func(c *Case, i int) { c.Client, c.Topic = "noisy", fmt.Sprint(i) },
+		"reasons at another address": func(c *Case, i int) {
+			c.Reason, c.Client, c.Address = Reason(fmt.Sprint(i%150)), fmt.Sprint(i), "10.0.0.2"
+		},
+		"invented users at many addresses": func(c *Case, i int) { *c = Case{Reason: FailedLogin, Claimed: fmt.Sprint(i), Address: fmt.Sprint(i)} },
+	} {
+		s, _ := setAt()
+		flood := func() {
+			for i := range 10_000 {
+				c := victim
+				noise(&c, i)
+				s.Refuse(Refusal{Case: c})
+			}
+		}
+		flood()
+		s.Refuse(Refusal{Case: victim})
+		flood()
+		rows := s.Refusals()
+		var total int64
+		for _, r := range rows {
+			total += r.Count
+		}
+		if !slices.ContainsFunc(rows, func(r Refusal) bool { return r.Case == victim }) || len(rows) > 300 || total != 20_001 {
+			t.Errorf("%s: %d rows count %d failures, and should have the victim's among a few", name, len(rows), total)
+		}
+	}
+}
+
+func TestTheTableIsBoundedAndEmptiesItself(t *testing.T) {
+	s, now := setAt()
+	long := strings.Repeat("x", 32<<10)
+	for i := range 50_000 {
+		s.Refuse(Refusal{Case: Case{Reason: Reason(fmt.Sprint(i % 100)), Address: fmt.Sprint(i), Topic: fmt.Sprint(i), Client: long}, Detail: long})
+	}
+	rows := s.Refusals()
+	if len(rows) > maxRows+100 || slices.ContainsFunc(rows, func(r Refusal) bool { return len(r.Client) > maxNameBytes || len(r.Detail) > maxDetailBytes }) {
+		t.Errorf("the table has %d rows, or a long text", len(rows))
+	}
+	*now = now.Add(refusalLifetime + time.Second)
+	s.Refuse(Refusal{Case: Case{Reason: FailedTLS}})
+	if table := s.refusals; len(table.rows) != 1 || len(table.used) != len(sharesOf(Case{}, false)) {
+		t.Errorf("%d rows and %d shares remain", len(table.rows), len(table.used))
+	}
+}
+
+func BenchmarkRefusalsOfManyClients(b *testing.B) {
+	s := NewSet(time.Now)
+	ids := make([]string, 10_000)
+	for i := range ids {
+		ids[i] = fmt.Sprint("producer-", i)
+	}
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		s.Refuse(Refusal{Case: Case{Reason: "MESSAGE_TOO_LARGE", Client: ids[i%len(ids)], User: "User:shop", Address: "10.0.0.1", Topic: "orders"}})
+	}
+}

@@ -1,0 +1,40 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+)
+
+// layout lists the addresses of all brokers' listeners, so that `ottla health` can try those that it does not use itself.
+func (n *Node) layout() *condition.Layout {
+	const plaintext = 0 // the id of that security protocol
+	img := n.imageInEffect()
+	l := &condition.Layout{AreControllersOpen: n.cfg.SecurityProtocol(n.cfg.ControllerListeners[0]) == "PLAINTEXT"}
+	var fenced []int32
+	for b := range img.Cluster.Brokers() {
+		if b.Fenced {
+			fenced = append(fenced, b.ID)
+			continue
+		}
+		for _, e := range b.Endpoints {
+			address := config.Listener{Host: e.Host, Port: int(e.Port)}.Addr()
+			l.Endpoints = append(l.Endpoints, condition.Endpoint{Broker: b.ID, Listener: e.Name, Address: address, IsOpen: e.SecurityProtocol == plaintext})
+		}
+	}
+	if img.Topics.Len() > 0 {
+		l.Emptied = slices.DeleteFunc(fenced, func(id int32) bool { return hasReplicas(img, id) })
+	}
+	return l
+}
+
+func hasReplicas(img *image.Image, broker int32) bool {
+	for t := range img.Topics.All() {
+		if slices.ContainsFunc(t.Partitions, func(p *image.Partition) bool { return slices.Contains(p.Replicas, broker) }) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,71 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/diagnosis"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+)
+
+// applicationsTTL is how long the pages reuse a survey of the applications. Every page counts the problems for its menu,
+// and a survey visits all groups.
+const applicationsTTL = 5 * time.Second
+
+// applications is what the nodes know about failing clients and groups, as far as one user may see it.
+type applications struct {
+	at      time.Time
+	clients map[int32]*condition.Clients
+	groups  []diagnosis.Group
+}
+
+// applicationsCache keeps the latest survey of each user.
+type applicationsCache struct {
+	mu     sync.Mutex
+	byUser map[string]*applications // by principal and host, which are what ACLs look at
+}
+
+func (r *request) applications() *applications {
+	c, user := &r.c.applications, r.viewer.Principal+r.access.ClientHost()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.byUser, func(_ string, a *applications) bool { return time.Since(a.at) >= applicationsTTL })
+	if c.byUser == nil {
+		c.byUser = map[string]*applications{}
+	}
+	if c.byUser[user] == nil {
+		c.byUser[user] = r.surveyApplications()
+	}
+	return c.byUser[user]
+}
+
+// surveyApplications asks only the nodes that have just reported their status, so that a silent node delays no page.
+func (r *request) surveyApplications() *applications {
+	ctx := context.WithoutCancel(r.ctx) // other requests get the result too
+	hasNoStatus := func(id int32) bool { return r.cluster.status(id) == nil }
+	a := &applications{clients: map[int32]*condition.Clients{}}
+	if r.access.MayCluster(acl.Alter) {
+		nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(r.cluster.nodes)), hasNoStatus)
+		for _, reply := range inspect.Clients.AskAll(ctx, r.node, nodes, struct{}{}) {
+			a.clients[reply.Node] = reply.Value
+		}
+	}
+	of := inspect.ProgressOf{Viewer: r.viewer}
+	for _, id := range r.unfencedBrokers() {
+		if hasNoStatus(id) {
+			of.Silent = append(of.Silent, id)
+		}
+	}
+	for _, reply := range inspect.Progress.AskAll(ctx, r.node, slices.DeleteFunc(r.unfencedBrokers(), hasNoStatus), of) {
+		for _, g := range reply.Value.Groups {
+			a.groups = append(a.groups, diagnosis.Group{GroupProgress: g})
+		}
+	}
+	a.at = time.Now()
+	return a
+}
