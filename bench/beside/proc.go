@@ -10,6 +10,11 @@ import (
 // PeakResidentMB is the highest resident memory that the process has had.
 func (n *Node) PeakResidentMB() (float64, error) { return PeakResidentMB(n.cmd.Process.Pid) }
 
+// ResetPeakResident makes PeakResidentMB start over from the present resident memory.
+func (n *Node) ResetPeakResident() error {
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.cmd.Process.Pid), []byte("5"), 0)
+}
+
 // PeakResidentMB is the highest resident memory of any process. It fails once that has exited.
 func PeakResidentMB(pid int) (float64, error) {
 	kb, err := procField(pid, "status", "VmHWM:")

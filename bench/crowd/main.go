@@ -1,0 +1,201 @@
+// Command crowd measures what thousands of clients that arrive together cost one node of Ottla and of
+// Apache Kafka 4.4.0. bench/README.md says what the numbers mean.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/bench/beside"
+)
+
+var (
+	loadNames = flag.String("loads", "metadata,fetch,consumer,pattern,classic,login,share-small,share-large", "what to measure")
+	clients   = flag.Int("clients", 0, "the size of the large crowd, if it is not the load's own; the small one has a tenth")
+	memoryMiB = flag.Int("memory", 768, "Ottla's GOMEMLIMIT in MiB; Kafka gets three quarters of it as its heap")
+	slots     = flag.Int("slots", 1000, "max.incremental.fetch.session.cache.slots")
+	rounds    = flag.Int("rounds", 3, "how often each crowd is measured")
+	warmUp    = flag.Duration("warm-up", 20*time.Second, "how long Kafka serves large crowds before it is measured; Ottla serves one small crowd")
+	profiles  = flag.String("profiles", "", "a directory for the nodes' logs, and for a CPU profile of Ottla under large crowds")
+)
+
+// patience is the Java client's request timeout. A client that waits longer has failed.
+const patience = 30 * time.Second
+
+// load is one kind of crowd.
+type load struct {
+	name    string
+	clients int
+	// prepare runs once on a new cluster.
+	prepare func(ctx context.Context, r *run) error
+	// gather does what is not measured, such as connecting, and returns the measured part.
+	gather func(ctx context.Context, r *run, c *crowd) (arrive func() error, err error)
+	// finish, if it is set, measures something else at the end.
+	finish func(r *run) error
+}
+
+var loads = []load{
+	{name: "metadata", clients: 2000, prepare: prepareMetadata, gather: gatherMetadata},
+	{name: "fetch", clients: 5000, prepare: prepareFetch, gather: gatherFetch, finish: measureRefusedSessions},
+	{name: "consumer", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, consumerByName)},
+	{name: "pattern", clients: 2000, prepare: preparePattern, gather: rolling(patternTopics, consumerByPattern)},
+	{name: "classic", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, classicMember)},
+	{name: "login", clients: 5000, prepare: prepareLogin, gather: gatherLogin},
+	{name: "share-small", clients: 200, prepare: prepareShare, gather: smallBatches.gather},
+	{name: "share-large", clients: 200, prepare: prepareShare, gather: largeBatches.gather},
+}
+
+func main() {
+	if len(os.Args) == 4 && os.Args[1] == bystanderCommand {
+		runBystander(os.Args[2], os.Args[3])
+		return
+	}
+	var voters *beside.Kind
+	beside.MainWithVariants(func(kinds []*beside.Kind) []*beside.Kind {
+		voters = kinds[0]
+		return kinds
+	}, func(dir string, k *beside.Kind, out *beside.Figures) error {
+		for name := range strings.SplitSeq(*loadNames, ",") {
+			i := slices.IndexFunc(loads, func(l load) bool { return l.name == name })
+			if i < 0 {
+				return fmt.Errorf("there is no load %q; -help lists them", name)
+			}
+			r := &run{load: loads[i], out: out}
+			r.Dir = filepath.Join(dir, k.Name)
+			r.Kind = k.Variant(k.Name)
+			err := r.measureLoad(context.Background(), voters)
+			r.stop()
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			out.Turn()
+		}
+		return nil
+	})
+}
+
+// measureLoad starts a cluster, warms it up, and measures the small and the large crowd.
+func (r *run) measureLoad(ctx context.Context, voters *beside.Kind) error {
+	large := r.load.clients
+	if *clients > 0 {
+		large = *clients
+	}
+	if err := r.launch(ctx, voters); err != nil {
+		return err
+	}
+	if err := r.load.prepare(ctx, r); err != nil {
+		return err
+	}
+	if err := r.warmUp(ctx, large); err != nil {
+		return err
+	}
+	epochs, err := r.epochs(ctx)
+	if err != nil {
+		return err
+	}
+	for _, size := range []int{large / 10, large} {
+		for range *rounds {
+			r.out.Turn()
+			result, err := r.serve(ctx, size)
+			if err != nil {
+				return err
+			}
+			result.report(r.out, fmt.Sprintf("%s, %d: ", r.load.name, size))
+		}
+	}
+	after, err := r.epochs(ctx)
+	if err != nil {
+		return err
+	}
+	r.out.Add(r.load.name+": elections", "", float64(after.quorum-epochs.quorum))
+	r.out.Add(r.load.name+": leader changes by fencing", "", float64(after.partitions-epochs.partitions))
+	if r.load.finish != nil {
+		if err := r.load.finish(r); err != nil {
+			return err
+		}
+	}
+	return r.profile(ctx, large)
+}
+
+func (r *run) warmUp(ctx context.Context, large int) error {
+	if _, err := r.serve(ctx, large/10); err != nil || !r.isKafka() {
+		return err
+	}
+	return r.serveFor(ctx, large, *warmUp)
+}
+
+func (r *run) serveFor(ctx context.Context, size int, d time.Duration) error {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		if _, err := r.serve(ctx, size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// profile saves a CPU profile of further large crowds, if -profiles asks for it.
+func (r *run) profile(ctx context.Context, large int) error {
+	if *profiles == "" || r.isKafka() {
+		return nil
+	}
+	const duration = 8 * time.Second
+	r.out.Turn()
+	saved := make(chan error, 1)
+	go func() {
+		data, err := beside.Get(r.node.HTTP, fmt.Sprint("/debug/pprof/profile?seconds=", duration.Seconds()))
+		saved <- errors.Join(err, os.WriteFile(filepath.Join(*profiles, r.Kind.Name+"-"+r.load.name+".pprof"), data, 0o644))
+	}()
+	return errors.Join(r.serveFor(ctx, large, duration), <-saved)
+}
+
+// result is what one crowd has cost.
+type result struct {
+	cpu, elapsed time.Duration
+	peakMB       float64
+	failed       int64
+	waits        waits
+}
+
+// serve measures one crowd.
+func (r *run) serve(ctx context.Context, size int) (res result, err error) {
+	r.crowds++
+	c := &crowd{size: size, name: fmt.Sprint("crowd-", r.crowds), addr: r.node.Addr}
+	defer c.leave()
+	arrive, err := r.load.gather(ctx, r, c)
+	if err != nil {
+		return res, err
+	}
+	_, errWaits := r.bystander.longestWaits()
+	errPeak := r.node.ResetPeakResident()
+	before, errCPU := r.node.PreciseCPU()
+	began := time.Now()
+	if err := errors.Join(errWaits, errPeak, errCPU, arrive()); err != nil {
+		return res, errors.Join(err, c.firstFailure())
+	}
+	res.elapsed = time.Since(began)
+	after, errCPU := r.node.PreciseCPU()
+	res.cpu = after - before
+	res.peakMB, errPeak = r.node.PeakResidentMB()
+	res.waits, errWaits = r.bystander.longestWaits()
+	res.failed = c.failed.Load()
+	if res.failed > 0 {
+		fmt.Fprintf(os.Stderr, "  %s: %d clients failed, the first with: %v\n", r.Kind.Name, res.failed, c.firstFailure())
+	}
+	return res, errors.Join(errWaits, errPeak, errCPU)
+}
+
+func (res result) report(out *beside.Figures, prefix string) {
+	out.Add(prefix+"CPU time", "ms", res.cpu.Seconds()*1000)
+	out.Add(prefix+"duration", "ms", res.elapsed.Seconds()*1000)
+	out.Add(prefix+"peak RSS", "MB", res.peakMB)
+	out.Add(prefix+"failed clients", "", float64(res.failed))
+	out.Add(prefix+"longest write of a bystander", "ms", res.waits.write.Seconds()*1000)
+	out.Add(prefix+"longest wait for the quorum", "ms", res.waits.quorum.Seconds()*1000)
+}
