@@ -35,7 +35,7 @@ func main() {
 	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
 	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic on Kafka before keyed traffic is measured; Ottla gets at most 3")
 	flag.IntVar(&s.rounds, "rounds", 1, "how often the list of steps is run; the output has medians and ranges")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, floor, calls, written, java, fanout, flush, retention, backlog, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, floor, calls, written, java, fanout, flush, spikes, retention, backlog, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
 	flag.BoolVar(&s.tls, "tls", false, "TLS on all listeners; for the steps keyed, fanout and ceiling")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
@@ -71,7 +71,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	steps := map[string]step{
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
 		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy, "rebalance": c.rebalance,
-		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog,
+		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "spikes": c.spikes, "retention": c.retention, "backlog": c.backlog,
 		"floor": c.floor, "calls": c.calls, "written": c.written,
 		"ceiling": c.ceiling(false /* flushed */), "flush-ceiling": c.ceiling(true /* flushed */),
 	}
