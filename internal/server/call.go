@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,11 @@ type call struct {
 	frame          *env.Buffer     // the request's bytes; nil once the handler has consumed them or responded
 	lease          admission.Lease // the request's share of the memory budget
 	responseCharge int64           // the bytes charged to the memory budget until the response is written
+
+	// See large_responses.go.
+	expectedBytes int64           // of the response; 0 if unknown
+	turn          *admission.Turn // nil unless the response is large
+	isScout       bool            // the call holds a slot of api.scouts
 
 	// parts is the encoded response. Its elements are ranges of buf and, in a Fetch response, the
 	// file regions that hold the records.
@@ -314,7 +320,7 @@ const maxInitialBuffer = 1 << 20
 
 // beginResponse allocates the response buffer and writes the header.
 func (x *call) beginResponse() []byte {
-	x.buf = env.NewBuffer(int(min(x.api.responseSize.Load(), maxInitialBuffer)))
+	x.buf = env.NewBuffer(int(min(cmp.Or(x.expectedBytes, x.api.responseSize.Load()), maxInitialBuffer)))
 	return responseHeader(x.buf.B[:0], &x.ctx)
 }
 
@@ -351,6 +357,8 @@ func (x *call) finish(state callState) {
 	}
 	x.responseCharge = x.responseCost()
 	x.conn.account.Queued(x.responseCharge)
+	x.turn.Queued(x.responseCharge)
+	x.endScouting()
 	x.lease.Release()
 	if socket, ok := x.conn.socket.(env.Socket); ok && x.writesDirectly() {
 		// While the socket is corked, Send only queues the response. Uncork then writes it on this
@@ -389,6 +397,7 @@ func (x *call) done() {
 		x.logCompleted(now - x.began)
 	}
 	x.conn.account.Written(x.responseCharge)
+	x.turn.Written()
 	if x.release != nil {
 		x.release()
 	}
@@ -424,6 +433,7 @@ type api struct {
 	check         *authz.Check
 	newCall       func() exchange
 	responseSize  atomic.Int64 // an estimate; see updateSizeEstimate
+	scouts        admission.Scouts
 	times         *requestTimes
 }
 

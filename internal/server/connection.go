@@ -43,16 +43,17 @@ type connection struct {
 	clientID string // cached, so that it is not copied for each request
 
 	mu                            sync.Mutex
-	first, last                   *call         // a list of the calls whose responses have not been sent
-	handling                      *call         // the call that is in its local phase, or nil
-	callsInFlight                 int           // the calls whose responses are not fully written
-	maxCalls                      int           // the limit of callsInFlight, which depends on the last request
-	bytesInFlight                 int           // the size of their requests
-	answered                      budget.Recent // the size of the requests that have ended; see window
-	lastProduceTime               time.Duration // from the arrival of the last Produce request that has ended to its end
-	isDraining                    bool          // the window is 0 until no call is in flight; see drain
-	paused                        bool          // reading is paused because too many calls are in flight
-	mutedUntil                    time.Duration // the end of the throttle time, or 0
+	first, last                   *call             // a list of the calls whose responses have not been sent
+	handling                      *call             // the call that is in its local phase, or nil
+	callsInFlight                 int               // the calls whose responses are not fully written
+	onlyCall                      *admission.Signal // sent when callsInFlight falls to 1; see awaitEarlierResponses
+	maxCalls                      int               // the limit of callsInFlight, which depends on the last request
+	bytesInFlight                 int               // the size of their requests
+	answered                      budget.Recent     // the size of the requests that have ended; see window
+	lastProduceTime               time.Duration     // from the arrival of the last Produce request that has ended to its end
+	isDraining                    bool              // the window is 0 until no call is in flight; see drain
+	paused                        bool              // reading is paused because too many calls are in flight
+	mutedUntil                    time.Duration     // the end of the throttle time, or 0
 	unmuteTimer                   env.Timer
 	lastClient                    quota.Client // see setClient; written only by the goroutine that reads the connection
 	closing                       bool         // responses are dropped from now on
@@ -122,9 +123,15 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		x.base().finish(callSilent)
 		return
 	}
+	if !conn.awaitTurn(x) {
+		x.base().finish(callSilent)
+		return
+	}
 	conn.saveSoftware(x)
 	conn.classifyFetch(x)
+	turn := x.base().turn // the call may be reused once it has responded
 	conn.run(x)
+	turn.Handled()
 	conn.onHandled()
 	if conn.listener.kind == OnBroker && conn.server.opts.Quotas.Limits(quota.Produce) {
 		conn.setClient() // after the handler, which may have ended a login
@@ -256,6 +263,10 @@ func (conn *connection) onWritten(c *call, now time.Duration) {
 	}
 	if conn.callsInFlight == 0 {
 		conn.isDraining = false
+	}
+	if conn.callsInFlight <= 1 && conn.onlyCall != nil {
+		conn.onlyCall.Send()
+		conn.onlyCall = nil
 	}
 	resume := conn.paused && conn.callsInFlight <= conn.maxCalls/2 && conn.bytesInFlight <= conn.window(now)/2 &&
 		(conn.callsInFlight == 0 || !conn.account.Short())

@@ -94,6 +94,7 @@ type Server struct {
 	refusal    refusal
 	// surveyGroups is nil until OnGroupSurvey has been called.
 	surveyGroups atomic.Pointer[GroupSurveyor]
+	allTopics    atomic.Pointer[allTopicsSize] // see allTopicsBytes
 
 	mu        sync.Mutex
 	listeners []*listener

@@ -9,6 +9,17 @@
 // Never blocks a small request other than Produce: heartbeats, votes and incremental fetches pass
 // whatever other clients hold.
 //
+// # Large responses
+//
+// 2,000 clients that each ask for 1 MB of metadata would make a node build 2 GB at once, and its
+// quorum would wait for a core. A request that expects a large response therefore waits for a Turn
+// (turns.go). A turn begins when fewer handlers of such requests run than half of the cores, and the
+// responses that are unsent or expected fit into their limit. The last one may overdraw it.
+//
+// Clients that do not read must not stop the turns. While requests wait, the sweep closes stalled
+// readers until they hold half of the limit. It takes stallTime to recognize them, so a sweep that finds
+// no progress also begins one turn beyond the limit. Every second turn goes to the newest request.
+//
 // # Socket buffers
 //
 // No fixed size suits both a rack and a region, so the kernel tunes each buffer unless the operator

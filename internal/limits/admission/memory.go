@@ -67,6 +67,7 @@ type Memory struct {
 	_         striped.Padding
 	parked    atomic.Int64
 	sockets   socketBuffers
+	turns     turns
 
 	mu        sync.Mutex
 	waiting   [lanes][]*waiter
@@ -87,6 +88,7 @@ type waiter struct {
 func NewMemory(limits MemoryLimits) *Memory {
 	m := &Memory{limits: limits, receiving: map[*Account]struct{}{}, unread: map[*Account]struct{}{}}
 	m.sockets.limit, m.sockets.members = limits.SocketBuffers, map[*socketBuffer]struct{}{}
+	m.turns.maxBuilders = maxBuilders()
 	m.sockets.share.Store(limits.SocketBuffers)
 	return m
 }
@@ -235,8 +237,13 @@ func (m *Memory) sweep() {
 	m.mu.Lock()
 	m.sweeping = false
 	m.grant()
-	senders, readers := m.stalledSenders(), m.stalledReaders(m.limits.Responses, stallTime)
-	if m.responses.Load() > m.limits.Responses || m.waiters.Load() > 0 {
+	m.unblockTurns()
+	tolerated, hasTurnWaiters := m.limits.Responses, m.turns.waiters.Load() > 0
+	if hasTurnWaiters {
+		tolerated /= 2
+	}
+	senders, readers := m.stalledSenders(), m.stalledReaders(tolerated, stallTime)
+	if m.responses.Load() > m.limits.Responses || m.waiters.Load() > 0 || hasTurnWaiters {
 		m.scheduleSweep()
 	}
 	m.mu.Unlock()

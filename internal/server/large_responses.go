@@ -1,0 +1,143 @@
+package server
+
+import (
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/limits/admission"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// A request of a few bytes can ask for megabytes, such as the metadata of all topics. This file makes such
+// requests take turns. Package admission has the rules.
+
+// listsState reports whether the size of a response follows from the node's state, and not from its request.
+// The size of a Metadata response does too, but is known beforehand.
+func listsState(x exchange) bool {
+	switch x.base().api.key {
+	case protocol.KeyListGroups, protocol.KeyDescribeGroups, protocol.KeyConsumerGroupDescribe, protocol.KeyShareGroupDescribe,
+		protocol.KeyStreamsGroupDescribe, protocol.KeyDescribeShareGroupOffsets, protocol.KeyListTransactions,
+		protocol.KeyDescribeTransactions, protocol.KeyDescribeProducers, protocol.KeyDescribeTopicPartitions,
+		protocol.KeyDescribeLogDirs, protocol.KeyDescribeConfigs, protocol.KeyListConfigResources, protocol.KeyDescribeAcls,
+		protocol.KeyDescribeClientQuotas, protocol.KeyDescribeUserScramCredentials, protocol.KeyDescribeDelegationToken,
+		protocol.KeyListPartitionReassignments:
+		return true
+	case protocol.KeyOffsetFetch:
+		req, ok := x.request().(*protocol.OffsetFetchRequest)
+		return ok && asksForAllOffsets(req)
+	}
+	return false
+}
+
+func asksForAllOffsets(req *protocol.OffsetFetchRequest) bool {
+	for _, g := range req.Groups {
+		if g.Topics == nil {
+			return true
+		}
+	}
+	return len(req.Groups) == 0 && req.Topics == nil
+}
+
+// awaitTurn blocks a request whose response will be large until the node may build it. It returns false if
+// the connection has closed meanwhile.
+func (conn *connection) awaitTurn(x exchange) bool {
+	c := x.base()
+	if conn.account == nil {
+		return true
+	}
+	switch req, isMetadata := x.request().(*protocol.MetadataRequest); {
+	case isMetadata:
+		c.expectedBytes = conn.server.metadataBytes(req, c.ctx.APIVersion)
+	case listsState(x):
+		c.expectedBytes = c.scout()
+	}
+	if c.expectedBytes < admission.LargeResponse {
+		return true
+	}
+	if !conn.awaitEarlierResponses(c) {
+		return false
+	}
+	c.turn = conn.account.AwaitTurn(c.expectedBytes)
+	return c.turn != nil
+}
+
+// scout returns the size of the API's recent responses. While they are small, the call needs a slot.
+func (x *call) scout() int64 {
+	if bytes := x.api.responseSize.Load(); bytes >= admission.LargeResponse {
+		return bytes
+	}
+	x.isScout = x.api.scouts.Enter(x.conn.account)
+	bytes := x.api.responseSize.Load()
+	if bytes >= admission.LargeResponse {
+		x.endScouting()
+	}
+	return bytes
+}
+
+func (x *call) endScouting() {
+	if x.isScout {
+		x.isScout = false
+		x.api.scouts.Leave()
+	}
+}
+
+// awaitEarlierResponses blocks until a call is its connection's only one. Behind a Fetch that waits for
+// records, its response would take memory, and look as if the client did not read it. The client decides
+// how long this takes, so the request is parked; without room for that, it does not wait.
+func (conn *connection) awaitEarlierResponses(c *call) (isOpen bool) {
+	conn.mu.Lock()
+	if conn.callsInFlight == 1 {
+		conn.mu.Unlock()
+		return true
+	}
+	alone := admission.NewSignal()
+	conn.onlyCall = alone
+	conn.mu.Unlock()
+	return !c.lease.Park(waitIsOptional) || conn.account.Await(alone)
+}
+
+// allTopicsSize is the size of the Metadata response for all of some topics.
+type allTopicsSize struct {
+	topics *image.Topics
+	bytes  int64
+}
+
+// metadataBytes estimates the size of a Metadata response, for a client that may describe every topic.
+func (s *Server) metadataBytes(req *protocol.MetadataRequest, version int16) int64 {
+	img := s.opts.Image()
+	const perBroker = 64
+	bytes := int64(perBroker)
+	for range img.Cluster.Brokers() {
+		bytes += perBroker
+	}
+	if req.Topics == nil || (version == 0 && len(req.Topics) == 0) {
+		return bytes + s.allTopicsBytes(img.Topics)
+	}
+	for _, t := range req.Topics {
+		if t.Name != nil && t.TopicId.IsZero() {
+			bytes += max(topicBytes(img.Topics.ByName(*t.Name)), int64(len(*t.Name)))
+		} else {
+			bytes += topicBytes(img.Topics.ByID(t.TopicId))
+		}
+	}
+	return bytes
+}
+
+func (s *Server) allTopicsBytes(topics *image.Topics) (bytes int64) {
+	if known := s.allTopics.Load(); known != nil && known.topics == topics {
+		return known.bytes
+	}
+	for t := range topics.All() {
+		bytes += topicBytes(t)
+	}
+	s.allTopics.Store(&allTopicsSize{topics, bytes})
+	return bytes
+}
+
+// topicBytes is about what a topic, which may be nil, takes in a Metadata response.
+func topicBytes(t *image.Topic) int64 {
+	const perTopic = 32
+	const perPartition, perReplica = 26, 8
+	if t == nil || len(t.Partitions) == 0 {
+		return perTopic
+	}
+	return int64(perTopic + len(t.Name) + len(t.Partitions)*(perPartition+perReplica*len(t.Partitions[0].Replicas)))
+}
