@@ -55,6 +55,7 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	v := &topicView{img: img, listener: ctx.Listener, version: ctx.APIVersion, listsFenced: len(nodes) > 0 && nodes[0].Fenced}
 	switch {
 	case allTopics:
+		resp.Topics = make([]protocol.MetadataResponseTopic, 0, img.Topics.Len())
 		for t := range img.Topics.All() {
 			if ctx.May(acl.Describe, acl.ResourceTopic, t.Name) {
 				resp.Topics = append(resp.Topics, v.topic(t))
@@ -173,6 +174,25 @@ type topicView struct {
 	withoutListener *image.Broker
 	version         int16
 	listsFenced     bool // the response lists only fenced brokers
+	// known spares a response with thousands of partitions most lookups. A broker's place follows from its id.
+	known [32]brokerView
+}
+
+// brokerView is a broker as the clients of one listener see it.
+type brokerView struct {
+	registration *image.Broker // nil if it is not registered
+	hasListener  bool
+}
+
+func (b brokerView) isReachable() bool { return b.hasListener && !b.registration.Fenced }
+
+func (v *topicView) broker(id int32) brokerView {
+	b := &v.known[uint32(id)%uint32(len(v.known))]
+	if b.registration == nil || b.registration.ID != id {
+		b.registration = v.img.Cluster.Broker(id)
+		_, b.hasListener = routing.NodeOf(b.registration, v.listener)
+	}
+	return *b
 }
 
 // byID describes the topic with an id. A client without Describe does not learn its name.
@@ -208,8 +228,8 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 		r.ReplicaNodes, r.IsrNodes = v.onlineReplicas(p.Replicas), v.onlineReplicas(p.ISR)
 	}
 	r.OfflineReplicas = v.offlineReplicas(p)
-	leader := v.img.Cluster.Broker(p.Leader)
-	_, leaderHasListener := routing.NodeOf(leader, v.listener)
+	seen := v.broker(p.Leader)
+	leader, leaderHasListener := seen.registration, seen.hasListener
 	if !leaderHasListener && leader != nil {
 		v.withoutListener = leader
 	}
@@ -229,7 +249,7 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 func (v *topicView) onlineReplicas(replicas []int32) []int32 {
 	var out []int32
 	for _, id := range replicas {
-		if n, ok := routing.NodeOf(v.img.Cluster.Broker(id), v.listener); ok && !n.Fenced {
+		if v.broker(id).isReachable() {
 			out = append(out, id)
 		}
 	}
@@ -241,8 +261,7 @@ func (v *topicView) onlineReplicas(replicas []int32) []int32 {
 func (v *topicView) offlineReplicas(p *image.Partition) []int32 {
 	var out []int32
 	for _, id := range p.Replicas {
-		broker := v.img.Cluster.Broker(id)
-		if n, ok := routing.NodeOf(broker, v.listener); !ok || n.Fenced || !isDirOnline(broker, p.Directory(id)) {
+		if b := v.broker(id); !b.isReachable() || !isDirOnline(b.registration, p.Directory(id)) {
 			out = append(out, id)
 		}
 	}
