@@ -102,7 +102,7 @@ NONE < replica/ackgate < replica;
 kerr, uuid < replica/isr, replica/divergence < replica;
 metadata/registration < replica/isr;
 image, storage < replica/eventlog < replica;
-limits/budget < replica/sessioncache < replica;
+limits/budget, structures/tree < replica/sessioncache < replica;
 protocol, record < replica/compacted < replica;
 protocol, storage < replica/logcopy;
 replica/logcopy < replica/unmirrored < replica;

@@ -44,6 +44,7 @@ type Entry struct {
 	lastUsed   atomic.Int64
 	partitions atomic.Int32
 	bytes      atomic.Int64
+	rankedUse  time.Duration // an earlier value of lastUsed; guarded by Cache.mu
 }
 
 func (e *Entry) entry() *Entry { return e }
@@ -80,12 +81,14 @@ type Cache[S Session] struct {
 
 	mu              sync.Mutex
 	sessions        map[int32]S
+	partitions      int // of all sessions
+	rankings        rankings
 	expiryScheduled bool
 }
 
 // New returns an empty cache.
 func New[S Session](e env.Env, limits Limits) *Cache[S] {
-	return &Cache[S]{env: e, limits: limits, sessions: map[int32]S{}}
+	return &Cache[S]{env: e, limits: limits, sessions: map[int32]S{}, rankings: newRankings()}
 }
 
 // Len returns the number of sessions.
@@ -106,11 +109,22 @@ func (c *Cache[S]) Get(id int32) S {
 func (c *Cache[S]) Remove(id int32) {
 	c.mu.Lock()
 	s, exists := c.sessions[id]
-	delete(c.sessions, id)
+	if exists {
+		c.take(s.entry())
+	}
 	c.mu.Unlock()
 	if exists {
 		s.Close()
 	}
+}
+
+// take removes a session, and returns it for the caller to close. The caller holds mu.
+func (c *Cache[S]) take(e *Entry) S {
+	s := c.sessions[e.id]
+	delete(c.sessions, e.id)
+	c.rankings.remove(e)
+	c.partitions -= int(e.partitions.Load())
+	return s
 }
 
 // maxPartitions grows with the memory budget.
@@ -142,16 +156,16 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 	defer c.mu.Unlock()
 	now, memory, bytes := c.env.Monotonic(), c.limits.Memory, need.Bytes
 	tooLarge := need.Partitions > c.maxPartitions() || memory != nil && need.Bytes > memory.Limit()
-	for len(c.sessions) >= c.limits.Sessions || c.partitionCount()+need.Partitions > c.maxPartitions() || !memory.Fits(budget.New, bytes) {
-		old := c.evictionCandidate(need.IsFollower, int32(need.Partitions), now)
+	for len(c.sessions) >= c.limits.Sessions || c.partitions+need.Partitions > c.maxPartitions() || !memory.Fits(budget.New, bytes) {
+		old := c.evictionCandidate(need, now)
 		if tooLarge || old == nil {
 			if !memory.Fits(budget.New, bytes) {
 				memory.Refuse(need.From)
 			}
 			return 0
 		}
-		evicted, bytes = append(evicted, c.sessions[old.id]), bytes-old.Bytes()
-		delete(c.sessions, old.id)
+		bytes -= old.Bytes()
+		evicted = append(evicted, c.take(old))
 		c.Evictions.Add(1)
 	}
 	e := s.entry()
@@ -162,6 +176,8 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 		e.id = int32(c.env.Rand().IntN(math.MaxInt32))
 	}
 	c.sessions[e.id] = s
+	c.rankings.add(e)
+	c.partitions += int(e.partitions.Load())
 	c.scheduleExpiry()
 	return e.id
 }
@@ -173,18 +189,18 @@ func (c *Cache[S]) Resize(s S, partitions int, bytesBefore int64) (fits bool) {
 	if e.Bytes() > bytesBefore && !c.limits.Memory.Fits(budget.New, 0) {
 		return false
 	}
-	if int32(partitions) <= e.partitions.Swap(int32(partitions)) {
+	growth := partitions - int(e.partitions.Load())
+	if growth == 0 {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.partitionCount() <= c.maxPartitions()
-}
-
-// partitionCount counts the partitions of all sessions. The caller holds mu.
-func (c *Cache[S]) partitionCount() (n int) {
-	for _, s := range c.sessions {
-		n += int(s.entry().partitions.Load())
+	if cached, exists := c.sessions[e.id]; !exists || cached.entry() != e {
+		return true // the session has been evicted, and is about to be closed
 	}
-	return n
+	c.rankings.remove(e)
+	e.partitions.Store(int32(partitions))
+	c.rankings.add(e)
+	c.partitions += growth
+	return growth < 0 || c.partitions <= c.maxPartitions()
 }

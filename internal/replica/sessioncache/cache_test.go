@@ -1,6 +1,9 @@
 package sessioncache
 
 import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +13,12 @@ import (
 type session struct {
 	Entry
 	isClosed bool
+	visits   int
+}
+
+func (s *session) entry() *Entry {
+	s.visits++
+	return s.Entry.entry()
 }
 
 func (s *session) Close() { s.isClosed = true }
@@ -49,5 +58,81 @@ func TestOnlyAGrowingSessionFailsAtTheLimit(t *testing.T) {
 	growing, other := add(c, false, 4), add(c, false, 4)
 	if !c.Resize(growing, 6, 0) || c.Resize(growing, 7, 0) || !c.Resize(other, 4, 0) {
 		t.Error("the limit of 10 partitions does not end exactly the session that exceeds it")
+	}
+}
+
+func TestAFullCacheDoesNotVisitItsSessions(t *testing.T) {
+	w := sim.NewWorld(1, sim.Options{})
+	n := w.NewNode("n")
+	c := New[*session](n, Limits{Sessions: 100, Partitions: 1000, EvictionAge: time.Minute})
+	var all []*session
+	for range 100 {
+		all = append(all, add(c, false, 2))
+	}
+	w.RunFor(90 * time.Second)
+	for _, s := range all {
+		s.Use(n.Monotonic())
+		s.visits = 0
+	}
+	if add(c, false, 2) != nil || !c.Resize(all[0], 3, 0) {
+		t.Fatal("a session in use was evicted by its equal, or cannot grow")
+	}
+	if i := slices.IndexFunc(all[1:], func(s *session) bool { return s.visits > 0 }); i >= 0 {
+		t.Errorf("session %d was visited", 1+i)
+	}
+}
+
+// victimAmong applies the rules of evictionCandidate to a list.
+func victimAmong(all []*session, isFollower bool, partitions int32, oldBefore time.Duration) *session {
+	unused := slices.MinFunc(all, func(a, b *session) int {
+		return cmp.Or(cmp.Compare(a.LastUsed(), b.LastUsed()), cmp.Compare(a.id, b.id))
+	})
+	if unused.LastUsed() < oldBefore {
+		return unused
+	}
+	evictable := slices.DeleteFunc(slices.Clone(all), func(s *session) bool {
+		isEvictable := s.created < oldBefore || (isFollower && !s.isFollower)
+		return !isEvictable || s.worthRank().value >= worth(isFollower, partitions)
+	})
+	if len(evictable) == 0 {
+		return nil
+	}
+	return slices.MinFunc(evictable, func(a, b *session) int {
+		return cmp.Or(cmp.Compare(a.worthRank().value, b.worthRank().value), cmp.Compare(a.id, b.id))
+	})
+}
+
+func TestRankingsAgreeWithAWalk(t *testing.T) {
+	const slots, age = 8, time.Minute
+	w, random := sim.NewWorld(1, sim.Options{}), rand.New(rand.NewPCG(1, 2))
+	n := w.NewNode("n")
+	c := New[*session](n, Limits{Sessions: slots, Partitions: 1000, EvictionAge: age})
+	var all []*session
+	for step := range 5000 {
+		w.RunFor(time.Duration(random.Int64N(int64(5 * time.Second))))
+		all = slices.DeleteFunc(all, func(s *session) bool { return s.isClosed })
+		partitions := 1 + random.IntN(5)
+		if len(all) > 0 && random.IntN(4) > 0 {
+			s := all[random.IntN(len(all))]
+			s.Use(n.Monotonic())
+			c.Resize(s, partitions, 0)
+			continue
+		}
+		isFollower, isFull := random.IntN(6) == 0, len(all) == slots
+		var victim *session
+		if isFull {
+			victim = victimAmong(all, isFollower, int32(partitions), n.Monotonic()-age)
+		}
+		s := add(c, isFollower, partitions)
+		if (s == nil) != (isFull && victim == nil) || (victim != nil && !victim.isClosed) {
+			t.Fatalf("step %d: the cache took %+v, and should have evicted %+v", step, s, victim)
+		}
+		if s != nil {
+			all = append(all, s)
+		}
+	}
+	w.RunFor(4 * age)
+	if c.partitions != 0 || c.Evictions.Load() < 100 {
+		t.Errorf("%d partitions are left after %d evictions", c.partitions, c.Evictions.Load())
 	}
 }
