@@ -173,3 +173,34 @@ func TestOutdatedPeerDoesNotStopALeader(t *testing.T) {
 	q.RunFor(3 * time.Second)
 	q.expect("without a controller", allServices)
 }
+
+func TestLateMetadataOpensFewConnections(t *testing.T) {
+	const brokers = 12
+	q := newQuietCluster(t, Layout{Controllers: 1, Brokers: brokers})
+	if err := q.createTopic("wide", brokers, brokers); err != nil {
+		t.Fatal(err)
+	}
+	q.RunFor(5 * time.Second)
+	connections := func() (n int) {
+		for _, b := range q.Brokers() {
+			n += b.node.Server().Connections()
+		}
+		return n
+	}
+	controller := q.Members[0]
+	for _, most := range []int{2 * brokers, 0} {
+		before := connections()
+		controller.machine.Freeze()
+		q.RunFor(2400 * time.Millisecond)
+		if opened := connections() - before; opened > most || opened < most/2 {
+			t.Errorf("the brokers opened %d connections, want up to %d", opened, most)
+		}
+		controller.machine.Thaw()
+		q.RunFor(5 * time.Second)
+	}
+
+	q.cutLeaderFrom(controller)
+	q.awaitReplacement()
+	q.RunFor(600 * time.Millisecond) // one check probes all peers, and the next has all their responses
+	q.expect("after its replacement", services{})
+}

@@ -70,8 +70,12 @@ type Watch struct {
 	refusing atomic.Bool // filter is not nil
 
 	// The fields below are owned by the queue.
-	peers      []*peer       // sorted by id; nil while the metadata advances
+	peers      []*peer       // nil while the metadata advances
 	peersOf    *image.Topics // from which the peers' partitions were listed
+	listedAt   time.Duration
+	lastAnswer time.Duration          // the latest sign of any peer
+	lastStale  time.Duration          // when a check last found the metadata stale
+	clients    map[string]*rpc.Client // by address
 	superseded map[partitionID]evidence
 	filter     *filter // the one in force, or nil
 	closed     bool
@@ -81,6 +85,7 @@ type Watch struct {
 func New(o Options) *Watch {
 	return &Watch{
 		Options: o, queue: o.Env.NewQueue("leadership-check"), superseded: map[partitionID]evidence{},
+		clients:        map[string]*rpc.Client{},
 		sessionTimeout: o.Config.Duration("broker.session.timeout.ms"),
 		noOpInterval:   o.Config.Duration("metadata.max.idle.interval.ms"),
 	}
@@ -107,7 +112,7 @@ func (w *Watch) OnMetadataUpdate(_ *image.Delta, img *image.Image, _ image.Manif
 func (w *Watch) Close() {
 	w.queue.Post("close", func() {
 		w.closed = true
-		w.closePeers()
+		w.closeClients()
 		w.queue.Close(nil)
 	})
 }
@@ -121,12 +126,16 @@ func (w *Watch) checkPeriodically() {
 	applied := w.applied.Load()
 	age := w.Env.Monotonic() - applied.at
 	if w.isStale(age) {
+		w.lastStale = w.Env.Monotonic()
 		w.listPeers(applied.Image)
-		for _, p := range w.peers {
+		for _, p := range w.peersToProbe() {
 			w.probe(p)
 		}
 	} else {
-		w.closePeers()
+		w.forgetPeers()
+	}
+	if w.Env.Monotonic()-w.lastStale > keepConnections {
+		w.closeClients()
 	}
 	w.updateFilter()
 	w.queue.After(max(staleAfter-age, probeInterval), "check", w.checkPeriodically)
@@ -190,7 +199,7 @@ func (w *Watch) buildFilter(img *image.Image) *filter {
 func (w *Watch) isIsolated() bool {
 	now := w.Env.Monotonic()
 	return len(w.peers) > 0 && w.HeartbeatSilence() > w.sessionTimeout &&
-		!slices.ContainsFunc(w.peers, func(p *peer) bool { return now-p.lastSign < silentAfter })
+		!slices.ContainsFunc(w.peers, func(p *peer) bool { return !p.isProbed || now-p.lastSign < silentAfter })
 }
 
 // partitionsWithSuccessor lists the partitions led here that another replica could take over without
