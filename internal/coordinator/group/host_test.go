@@ -31,7 +31,11 @@ var defaultSettings = sync.OnceValue(func() *config.Node {
 	return n
 })
 
-func (h testHost) TopicByName(name string) (Topic, bool)         { return h.w.topics.TopicByName(name) }
+func (h testHost) TopicByName(name string) (Topic, bool) {
+	h.w.topicLookups.Add(1)
+	return h.w.topics.TopicByName(name)
+}
+
 func (h testHost) TopicByID(id uuid.UUID) (Topic, bool)          { return h.w.topics.TopicByID(id) }
 func (h testHost) TopicNames() iter.Seq[string]                  { return maps.Keys(h.w.topics) }
 func (h testHost) TopicsVersion() int64                          { return int64(len(h.w.topics)) }

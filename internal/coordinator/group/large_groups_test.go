@@ -2,8 +2,11 @@ package group
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/env"
@@ -151,5 +154,72 @@ func TestSharePartitionsInitializedDuringAssignment(t *testing.T) {
 	}
 	if got := beat("wide", "late"); got != 2 {
 		t.Errorf("%d topics are assigned, want 2", got)
+	}
+}
+
+// subscribe lets a member join, or join again with another subscription.
+func (w *slowJobs) subscribe(id, regex string, topics ...string) {
+	w.t.Helper()
+	req := &consumerBeat{
+		GroupId: "g", MemberId: id, RebalanceTimeoutMs: 60_000, SubscribedTopicRegex: &regex,
+		SubscribedTopicNames: append([]string{}, topics...), TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{},
+	}
+	w.svc.ConsumerGroupHeartbeat(&rpc.Context{APIVersion: 1}, req, func(r *protocol.ConsumerGroupHeartbeatResponse) {
+		if r.ErrorCode != 0 {
+			w.t.Errorf("member %s got %+v", id, r)
+		}
+	})
+	w.clock.settle()
+}
+
+func (w *slowJobs) addTopics(n int) {
+	for range n {
+		i := len(w.topics)
+		name := fmt.Sprint("topic-", i)
+		w.topics[name] = Topic{Name: name, ID: uuid.UUID{2, byte(i), byte(i >> 8)}, Partitions: 1}
+	}
+}
+
+func TestJoinAndLeaveLookOnlyAtTopicsThatChange(t *testing.T) {
+	w := newSlowJobs(t)
+	w.addTopics(1000)
+	w.subscribe("first", "topic-.*", "wide") // its assignment stays with a job
+	w.topicLookups.Store(0)
+	for i := range 10 {
+		w.subscribe(fmt.Sprint(i), "topic-.*", "wide", "topic-1", "missing")
+		w.beat(consumerBeat{MemberId: fmt.Sprint(i), MemberEpoch: membership.LeaveEpoch})
+	}
+	if got := w.topicLookups.Load(); got != 20 {
+		t.Errorf("10 joins and 10 leaves looked up %d topics, want only the missing one each time", got)
+	}
+}
+
+func TestHashFollowsTheSubscriptions(t *testing.T) {
+	w, random := newSlowJobs(t), rand.New(rand.NewPCG(1, 2))
+	clear(w.topics)
+	name := func() string { return fmt.Sprint("topic-", random.IntN(30)) }
+	for step := range 500 {
+		id := fmt.Sprint(random.IntN(4))
+		switch random.IntN(20) {
+		case 0:
+			w.addTopics(1)
+			w.subscribe(id, "", name())
+		case 1, 2, 3:
+			w.beat(consumerBeat{MemberId: id, MemberEpoch: membership.LeaveEpoch})
+		default:
+			w.subscribe(id, []string{"", "", "topic-1.*", "topic-.*2"}[random.IntN(4)], name(), name())
+		}
+		w.svc.runtime.Do(PartitionFor("g", 2), "check the hash", func(s *shard) {
+			g, exists := groupAs[*consumer.Group](s, "g")
+			if !exists {
+				return
+			}
+			read := maps.Clone(w.topics)
+			maps.DeleteFunc(read, func(name string, _ Topic) bool { return !g.SubscribedTo(name) })
+			if want := membership.TopicsHash(g.Cluster, maps.Keys(read)); g.Hash != want {
+				t.Fatalf("step %d: the hash is %d, want %d", step, g.Hash, want)
+			}
+		}, func(err error) { t.Fatal(err) })
+		w.clock.settle()
 	}
 }

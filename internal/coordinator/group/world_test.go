@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
@@ -60,6 +61,8 @@ type world struct {
 	svc      *Service
 	epoch    int32
 	settings map[string]string // of the broker, over the defaults
+
+	topicLookups atomic.Int64 // by name
 }
 
 func newWorld() *world { return newSeededWorld(1) }

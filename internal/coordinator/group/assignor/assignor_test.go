@@ -130,3 +130,13 @@ func BenchmarkUniform(b *testing.B) {
 		Uniform(members, sized)
 	}
 }
+
+func subscribers(members []Member) map[string][]int {
+	byTopic := make(map[string][]int)
+	for i, m := range members {
+		for _, topic := range m.Topics {
+			byTopic[topic] = append(byTopic[topic], i)
+		}
+	}
+	return byTopic
+}

@@ -2,8 +2,6 @@ package assignor
 
 import (
 	"cmp"
-	"encoding/binary"
-	"maps"
 	"slices"
 	"strings"
 
@@ -19,6 +17,7 @@ type (
 // Member is a member as an assignor sees it.
 type Member struct {
 	Topics   []string   // each once
+	Matched  []string   // by its regular expression; may repeat Topics. Members share such a slice.
 	Previous assignment // its last target, which may overlap with that of others
 }
 
@@ -29,13 +28,16 @@ type Partitions func(topic string) assignment
 func Work(members []Member, c membership.Cluster) (work int) {
 	seen := make(map[string]bool)
 	for _, m := range members {
-		for _, name := range m.Topics {
-			if work++; !seen[name] {
-				topic, _ := c.TopicByName(name)
-				seen[name], work = true, work+int(topic.Partitions)
-			}
-			if work > membership.InlineWork {
-				return work
+		for _, list := range [...][]string{m.Topics, m.Matched} {
+			for _, name := range list {
+				work++
+				if !seen[name] {
+					topic, _ := c.TopicByName(name)
+					seen[name], work = true, work+int(topic.Partitions)
+				}
+				if work > membership.InlineWork {
+					return work
+				}
 			}
 		}
 	}
@@ -48,33 +50,16 @@ type pool struct {
 	members []int
 }
 
-func subscribers(members []Member) map[string][]int {
-	byTopic := make(map[string][]int)
-	for i, m := range members {
-		for _, topic := range m.Topics {
-			byTopic[topic] = append(byTopic[topic], i)
-		}
-	}
-	return byTopic
-}
-
 // pools merges the topics that have the same subscribers. Pools with less choice come first.
 func pools(members []Member, partitions Partitions) (all []*pool) {
-	byTopic, bySubscribers := subscribers(members), make(map[string]*pool)
-	var key []byte
-	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		key = key[:0]
-		for _, i := range byTopic[topic] {
-			key = binary.AppendUvarint(key, uint64(i))
+	for _, a := range audiences(members) {
+		p := &pool{members: a.members}
+		for _, topic := range a.topics {
+			for _, e := range partitions(topic) {
+				p.units = append(p.units, e.Unit)
+			}
 		}
-		p := bySubscribers[string(key)]
-		if p == nil {
-			p = &pool{members: byTopic[topic]}
-			bySubscribers[string(key)], all = p, append(all, p)
-		}
-		for _, e := range partitions(topic) {
-			p.units = append(p.units, e.Unit)
-		}
+		all = append(all, p)
 	}
 	slices.SortStableFunc(all, func(a, b *pool) int { return cmp.Compare(len(a.members), len(b.members)) })
 	return all
@@ -221,11 +206,13 @@ func (q queue) raiseFirst(by int) {
 // members. Topics with the same partition count and subscribers are therefore co-partitioned.
 func Range(members []Member, partitions Partitions) []assignment {
 	b := balancer{result: make([]assignment, len(members))}
-	for topic, takers := range subscribers(members) {
-		rest := partitions(topic)
-		for i, m := range takers {
-			n := ceilDiv(len(rest), len(takers)-i)
-			b.result[m], rest = append(b.result[m], rest[:n]...), rest[n:]
+	for _, a := range audiences(members) {
+		for _, topic := range a.topics {
+			rest := partitions(topic)
+			for i := 0; len(rest) > 0; i++ {
+				m, n := a.members[i], ceilDiv(len(rest), len(a.members)-i)
+				b.result[m], rest = append(b.result[m], rest[:n]...), rest[n:]
+			}
 		}
 	}
 	return b.finish()

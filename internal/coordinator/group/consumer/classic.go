@@ -110,7 +110,7 @@ func (g *Group) Upgrade(generation int32, members []ClassicMember, joining int) 
 		return refuse(kerr.GroupMaxSizeReached, "it would exceed group.consumer.max.size")
 	}
 	var metas, targets, currents []coordinator.Record
-	next := g.clone()
+	next := g.draft()
 	for _, c := range members {
 		meta, _ := g.readSubscription(nil, c)
 		assigned, ok := g.readAssignment(c.Assignment)
@@ -121,7 +121,7 @@ func (g *Group) Upgrade(generation int32, members []ClassicMember, joining int) 
 		metas, targets = append(metas, g.MemberRecord(c.ID, meta)), append(targets, g.TargetRecord(c.ID, assigned))
 		currents = append(currents, g.CurrentRecord(c.ID, membership.Current{Epoch: generation, PreviousEpoch: generation, Assigned: assigned.Since(generation)}))
 	}
-	metas, targets = append(metas, g.epochRecord(generation, next.hash(g.Cluster))), append(targets, g.TargetEpochRecord(generation, 0))
+	metas, targets = append(metas, g.epochRecord(generation, g.fullHashOf(next))), append(targets, g.TargetEpochRecord(generation, 0))
 	defer g.Loaded()
 	return g.Apply(slices.Concat(metas, targets, currents)...)
 }

@@ -40,6 +40,9 @@ type Group struct {
 	refreshAt     time.Duration // when they are checked in any case, since ACLs may have changed
 	matching      bool          // a job matches regular expressions
 	matched       *matches      // its result, until a heartbeat takes it
+
+	isHashed bool  // Hash is that of the present subscriptions,
+	hashedAt int64 // as of this TopicsVersion
 }
 
 // New makes an empty group that is not in the log yet.
@@ -145,7 +148,7 @@ func (g *Group) advance(m *member, owned *assignment, resubscribed bool) error {
 	if err := g.UpdateTarget(g.assign); err != nil || g.Reconciled(m) && !resubscribed {
 		return err
 	}
-	return g.Reconcile(m, owned, membership.OfTopics(g.Cluster, g.topicsOf(&m.Meta)))
+	return g.Reconcile(m, owned, membership.OfTopics(g.Cluster, m.Meta.SubscribedTopicNames, g.matchedBy(&m.Meta)))
 }
 
 func (g *Group) assign(members []*member) membership.Plan {
@@ -155,7 +158,7 @@ func (g *Group) assign(members []*member) membership.Plan {
 		slices.SortStableFunc(members, staticFirst)
 	}
 	input := coordinator.ListField(members, func(m *member) assignor.Member {
-		return assignor.Member{Topics: g.topicsOf(&m.Meta), Previous: g.Targets[m.ID]}
+		return assignor.Member{Topics: m.Meta.SubscribedTopicNames, Matched: g.matchedBy(&m.Meta), Previous: g.Targets[m.ID]}
 	})
 	partitions := func(name string) assignment {
 		topic, _ := g.Cluster.TopicByName(name)
@@ -177,12 +180,14 @@ func (g *Group) Remove(members ...*member) error {
 	if g.mayDowngrade(members) {
 		return g.toClassic(members, true)
 	}
-	next := g.clone()
+	next, version := g.draft(), g.Cluster.TopicsVersion()
 	for _, m := range members {
 		next.count(&m.Meta, -1)
 	}
 	unused := g.dropUnusedRegexes(next)
-	return g.RemoveWith(members, append(unused, g.epochRecord(g.Epoch+1, next.hash(g.Cluster)))...)
+	err := g.RemoveWith(members, append(unused, g.epochRecord(g.Epoch+1, g.hashOf(next, version)))...)
+	g.isHashed, g.hashedAt = err == nil, version
+	return err
 }
 
 // ValidateCommit checks the sender of an offset commit.

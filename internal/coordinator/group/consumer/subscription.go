@@ -10,14 +10,16 @@ import (
 	"github.com/ottla-io/ottla/internal/duration"
 )
 
-// subscriptions sums up what the members ask for. A heartbeat works out its change on a clone.
+// subscriptions sums up what the members ask for.
 type subscriptions struct {
 	topics, regexes, assignors membership.Counts
 	resolved                   map[string]*resolution
 }
 
-func (s subscriptions) clone() subscriptions {
-	return subscriptions{maps.Clone(s.topics), maps.Clone(s.regexes), maps.Clone(s.assignors), maps.Clone(s.resolved)}
+// draft returns a copy on which a heartbeat works out its change. The draft's topics start empty, and so
+// hold only the differences.
+func (s subscriptions) draft() subscriptions {
+	return subscriptions{membership.Counts{}, maps.Clone(s.regexes), maps.Clone(s.assignors), maps.Clone(s.resolved)}
 }
 
 func (s subscriptions) count(meta *metadata, n int) {
@@ -30,24 +32,52 @@ func (s subscriptions) count(meta *metadata, n int) {
 	}
 }
 
-func (s subscriptions) hash(c membership.Cluster) int64 {
-	all := maps.Clone(s.topics)
-	for _, r := range s.resolved {
-		all.Add(1, r.Topics...)
+// hashOf returns the TopicsHash of a draft, as of a TopicsVersion. While neither the cluster's topics nor
+// the resolutions have changed, it looks only at the topics that the group gains or loses.
+func (g *Group) hashOf(draft subscriptions, version int64) int64 {
+	if !g.isHashed || g.hashedAt != version || !maps.Equal(draft.resolved, g.resolved) {
+		return g.fullHashOf(draft)
 	}
-	return membership.TopicsHash(c, maps.Keys(all))
+	var gained, lost []string
+	for name, difference := range draft.topics {
+		switch before := g.topics[name]; {
+		case before > 0 && before+difference > 0, g.isMatched(name):
+		case before == 0:
+			gained = append(gained, name)
+		default:
+			lost = append(lost, name)
+		}
+	}
+	return g.Hash + membership.TopicsHash(g.Cluster, slices.Values(gained)) - membership.TopicsHash(g.Cluster, slices.Values(lost))
 }
 
-// topicsOf is the topics that a member reads, sorted.
-func (s subscriptions) topicsOf(meta *metadata) []string {
-	switch r := s.resolved[coordinator.StringOrEmpty(meta.SubscribedTopicRegex)]; {
-	case r == nil:
-		return meta.SubscribedTopicNames
-	case len(meta.SubscribedTopicNames) == 0:
-		return r.Topics
-	default:
-		return membership.SortedNames(slices.Concat(meta.SubscribedTopicNames, r.Topics))
+func (g *Group) fullHashOf(draft subscriptions) int64 {
+	all := maps.Clone(g.topics)
+	for name, difference := range draft.topics {
+		all.Add(difference, name)
 	}
+	for _, r := range draft.resolved {
+		all.Add(1, r.Topics...)
+	}
+	return membership.TopicsHash(g.Cluster, maps.Keys(all))
+}
+
+// isMatched reports whether any regular expression has matched a topic.
+func (s subscriptions) isMatched(topic string) bool {
+	for _, r := range s.resolved {
+		if contains(r.Topics, topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// matchedBy returns the sorted topics of a member's regular expression. Members with the same one share the slice.
+func (s subscriptions) matchedBy(meta *metadata) []string {
+	if r := s.resolved[coordinator.StringOrEmpty(meta.SubscribedTopicRegex)]; r != nil {
+		return r.Topics
+	}
+	return nil
 }
 
 // assignor is the one that most members name; the first configured one breaks a tie.
@@ -88,7 +118,7 @@ func (g *Group) subscribe(old *member, id string, meta *metadata, client members
 	if !changed && (!refresh || g.matching) {
 		return false, g.Apply(records...)
 	}
-	before, next := &metadata{}, g.clone()
+	before, next := &metadata{}, g.draft()
 	if old != nil {
 		before = &old.Meta
 	}
@@ -98,10 +128,16 @@ func (g *Group) subscribe(old *member, id string, meta *metadata, client members
 	records = slices.Concat(records, g.dropUnusedRegexes(next), resolved)
 	resubscribed = !slices.Equal(before.SubscribedTopicNames, meta.SubscribedTopicNames) ||
 		coordinator.StringOrEmpty(before.SubscribedTopicRegex) != coordinator.StringOrEmpty(meta.SubscribedTopicRegex)
-	if hash := next.hash(g.Cluster); resubscribed || len(resolved) > 0 || hash != g.Hash || next.assignor(g.Cluster) != g.assignor(g.Cluster) {
+	if refresh && complete {
+		g.isHashed = false
+	}
+	hash := g.hashOf(next, version)
+	if resubscribed || len(resolved) > 0 || hash != g.Hash || next.assignor(g.Cluster) != g.assignor(g.Cluster) {
 		records = append(records, g.epochRecord(g.Epoch+1, hash))
 	}
-	if err = g.Apply(records...); !complete {
+	err = g.Apply(records...)
+	g.isHashed, g.hashedAt = err == nil, version
+	if !complete {
 		g.refreshAt = 0
 	} else if err == nil && refresh {
 		g.topicsVersion, g.refreshAt = version, now+duration.Millis(g.Number(regexRefreshInterval))

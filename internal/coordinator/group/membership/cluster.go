@@ -87,13 +87,16 @@ func (t Topic) Units() Assignment {
 	return a
 }
 
-// OfTopics matches the partitions of the named topics; names is sorted.
-func OfTopics(c Cluster, names []string) func(Unit) bool {
+// OfTopics matches the partitions of the topics in any of some sorted lists.
+func OfTopics(c Cluster, lists ...[]string) func(Unit) bool {
 	key, matches := "", false // of the last call: units come sorted
 	return func(u Unit) bool {
 		if u.Key != key {
 			t, exists := c.TopicByID(TopicID(u.Key))
-			_, named := slices.BinarySearch(names, t.Name)
+			named := slices.ContainsFunc(lists, func(names []string) bool {
+				_, found := slices.BinarySearch(names, t.Name)
+				return found
+			})
 			key, matches = u.Key, exists && named
 		}
 		return matches

@@ -33,7 +33,8 @@ var kind = membership.Kind{
 type Group struct {
 	membership.Group[metadata]
 	inventory
-	store share.Store
+	store  share.Store
+	topics membership.Counts // that the members subscribe to
 
 	busy bool // a change of state is on its way to the share coordinator
 	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
@@ -43,7 +44,7 @@ type Group struct {
 
 // New makes an empty group that is not in the log yet.
 func New(id string, sh *coordinator.Shard, c membership.Cluster, store share.Store) *Group {
-	g := &Group{store: store}
+	g := &Group{store: store, topics: membership.Counts{}}
 	g.Group = membership.NewGroup(id, &kind, g, sh, c)
 	return g
 }
@@ -115,10 +116,10 @@ func (g *Group) hash(topics []string) int64 {
 
 // topicsWithout is what all other members subscribe to, sorted.
 func (g *Group) topicsWithout(members ...*member) []string {
-	topics := membership.Counts{}
-	for _, m := range g.Members {
-		if !slices.Contains(members, m) {
-			topics.Add(1, m.Meta.SubscribedTopicNames...)
+	topics := maps.Clone(g.topics)
+	for _, m := range members {
+		if m != nil {
+			topics.Add(-1, m.Meta.SubscribedTopicNames...)
 		}
 	}
 	return slices.Sorted(maps.Keys(topics))
@@ -149,7 +150,7 @@ func (g *Group) Remove(members ...*member) error {
 }
 
 // SubscribedTo reports whether a member reads the topic.
-func (g *Group) SubscribedTo(topic string) bool { return slices.Contains(g.topicsWithout(), topic) }
+func (g *Group) SubscribedTo(topic string) bool { return g.topics[topic] > 0 }
 
 // ValidateCommit refuses: a share group has no committed offsets.
 func (g *Group) ValidateCommit(membership.Commit) error { return kerr.GroupIdNotFound }

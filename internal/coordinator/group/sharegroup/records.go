@@ -32,6 +32,16 @@ func assignmentOf[T topicPartitions](topics []T) (a assignment) {
 	return a.Sorted()
 }
 
+func (g *Group) replayMember(id string, meta *metadata) {
+	if old := g.Members[id]; old != nil {
+		g.topics.Add(-1, old.Meta.SubscribedTopicNames...)
+	}
+	if meta != nil {
+		g.topics.Add(1, meta.SubscribedTopicNames...)
+	}
+	g.ReplayMember(id, meta)
+}
+
 // Replay applies a record. id is the member id in its key.
 func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	g.settled = g.settled && recordType == recordtype.ShareCurrentAssignment
@@ -39,7 +49,7 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	case recordtype.ShareGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
 	case recordtype.ShareMember:
-		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
+		return coordinator.ReplayValue(value, func(v *metadata) { g.replayMember(id, v) })
 	case recordtype.ShareTargetMetadata:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
