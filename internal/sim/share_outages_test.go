@@ -363,3 +363,19 @@ func TestShareSessionsAreBoundedInBytes(t *testing.T) {
 		r.await("the sessions have ended with their connections", func() bool { return sessions.Used() == used })
 	}, fmt.Sprint("ottla.share.session.max.bytes=", limit))
 }
+
+// The simulated disk never has records in its page cache.
+func TestAShareGroupGoesOnWhileAReadWaitsForTheDisk(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		a := r.member("a")
+		a.acquires(0, 99, 1)
+		release := r.leading().machine.HoldJobs("prefetch for a share group")
+		r.produce(100)
+		r.expect(len(a.poll(100).AcquiredRecords) == 0, "the group's queue has read from the disk")
+		a.acknowledges(ack(0, 99, ackAccept), kerr.None)
+		r.After(100*time.Millisecond, "the disk responds", release)
+		began := r.Now()
+		a.acquires(100, 199, 1)
+		r.expect(r.Now()-began < 400*time.Millisecond, "the end of the read has not woken the fetch")
+	})
+}

@@ -30,7 +30,7 @@ func (h *Host) OpenLog(topic uuid.UUID, partition int32) (sharepartition.Log, er
 		return nil, err
 	}
 	_, epoch := p.Leadership()
-	if l := (&shareLog{log, p, epoch}); l.Leads() {
+	if l := (&shareLog{CoordinatorLog: log, env: h.env, partition: p, epoch: epoch}); l.Leads() {
 		return l, nil
 	}
 	return nil, kerr.NotLeaderOrFollower
@@ -41,6 +41,8 @@ type shareLog struct {
 	*replica.CoordinatorLog
 	partition *replica.Partition
 	epoch     int32 // the leader epoch in which the log was opened
+	env       env.Env
+	prefetch  prefetch
 }
 
 func (l *shareLog) LeaderEpoch() int32 { return l.epoch }

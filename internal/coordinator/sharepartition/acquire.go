@@ -23,8 +23,9 @@ type demand struct {
 
 // A read is sized by the records that are wanted, within these bounds. It returns at least one batch.
 const (
-	minReadBytes = 64 << 10
-	maxReadBytes = 8 << 20
+	minReadBytes   = 4 << 10
+	firstReadBytes = 64 << 10 // while the size of the records is unknown
+	maxReadBytes   = 8 << 20
 )
 
 func (p *partition) readCommitted() bool {
@@ -42,7 +43,7 @@ func (p *partition) nextOffset() (offset int64, ok bool) {
 
 // readableBytes estimates, up to limit, how much there is to deliver.
 func (p *partition) readableBytes(limit int) int {
-	if from, ok := p.nextOffset(); ok {
+	if from, ok := p.nextOffset(); ok && p.log.Prefetch(from, 0) {
 		return p.log.ReadableBytes(from, limit, p.readCommitted())
 	}
 	return 0
@@ -56,7 +57,11 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 	if !ok {
 		return nil, nil, nil
 	}
-	size := min(max(int64(p.recordBytes)*d.records*5/4, minReadBytes), maxReadBytes, int64(d.bytes))
+	wanted := cmp.Or(int64(p.recordBytes)*d.records*5/4, firstReadBytes)
+	size := min(max(wanted, minReadBytes), maxReadBytes, int64(d.bytes))
+	if !p.log.Prefetch(from, int(size)) {
+		return nil, nil, nil
+	}
 	data, aborted, err := p.log.Read(from, int(size), p.readCommitted())
 	if err != nil || len(data) == 0 {
 		return nil, nil, err
@@ -74,6 +79,7 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 	}
 	a.markCohorts()
 	if d.bytes -= len(records); len(records) == 0 {
+		p.recordBytes = 0 // larger reads pass aborted records sooner
 		return nil, nil, err
 	}
 	p.recordBytes = len(records) / int(a.taken)

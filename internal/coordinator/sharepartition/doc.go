@@ -2,7 +2,8 @@
 // acquisition of records under a lock, acknowledgements, delivery counts and dead-letter topics.
 //
 // Called by server (ShareFetch, ShareAcknowledge) and by the image publisher, from any goroutine. Each
-// group has a queue of its own (lane), so that a read from a slow disk holds up no other group.
+// group has a queue of its own (lane), so that a read from a slow disk holds up no other group. Records
+// that are not in the page cache are first read by a job, so that they hold up no other partition either.
 //
 // Never confirms an acknowledgement, or redelivers a released record, before the share coordinator
 // has stored the change. Acquisitions are not stored. While the coordinator is unavailable, a

@@ -48,6 +48,9 @@ type Log interface {
 	IsRemote(offset int64) bool
 	// OffsetAt is ListOffsets; -1 if no record is that new.
 	OffsetAt(timestamp int64) (int64, error)
+	// Prefetch reports whether a Read would find its records in memory. If not, a job reads them from the
+	// disk, and then calls the function of OnHighWatermark.
+	Prefetch(offset int64, maxBytes int) (isReady bool)
 	// Read returns whole batches, at least one, up to the high watermark. With committed it stops at
 	// the last stable offset and lists the aborted transactions. The bytes are the caller's.
 	Read(offset int64, maxBytes int, committed bool) ([]byte, []AbortedTxn, error)

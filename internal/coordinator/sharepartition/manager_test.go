@@ -42,6 +42,7 @@ type stuckLog struct {
 func (stuckLog) LeaderEpoch() int32                 { return 0 }
 func (stuckLog) Leads() bool                        { return true }
 func (stuckLog) Ends() (epochStart, end int64)      { return 0, 1 << 40 }
+func (stuckLog) Prefetch(int64, int) bool           { return true }
 func (stuckLog) StartOffset() int64                 { return 0 }
 func (stuckLog) OnHighWatermark(func(int64)) func() { return func() {} }
 
