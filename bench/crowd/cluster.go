@@ -113,11 +113,15 @@ func (r *run) stop() {
 type epochs struct{ quorum, partitions int32 }
 
 func (r *run) epochs(ctx context.Context) (e epochs, err error) {
-	quorum, err := r.node.DescribeQuorum(patience)
-	if err != nil {
-		return e, err
+	// A node that a crowd has overwhelmed needs a while, and may no longer lead.
+	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	defer cancel()
+	if err := beside.Retry(ctx, 100*time.Millisecond, func() (err error) {
+		_, e.quorum, err = beside.QuorumLeader(ctx, r.admin.SeedBrokers()[0])
+		return err
+	}); err != nil {
+		return e, fmt.Errorf("%w: %s", err, r.State())
 	}
-	e.quorum = quorum.LeaderEpoch
 	md, err := beside.Metadata(ctx, r.admin.SeedBrokers()[0], r.watched...)
 	if err != nil {
 		return e, err

@@ -116,7 +116,8 @@ func (c *consumer) fetch(epoch, waitMs int32) error {
 
 // measureRefusedSessions takes all slots, and compares fetches that ask for a session with those that do not.
 func measureRefusedSessions(r *run) error {
-	const connections, fetches, turns = 8, 1500, 5
+	const connections, fetches = 8, 1500
+	const turns = 9
 	c := &crowd{size: connections, addr: r.node.Addr}
 	defer c.leave()
 	conns, err := c.connect(net.Dialer{})

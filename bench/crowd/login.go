@@ -19,7 +19,10 @@ import (
 	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
-const user, password, mechanism = "crowd", "only-for-this-benchmark", "SCRAM-SHA-256"
+const (
+	user, password = "crowd", "only-for-this-benchmark"
+	mechanism      = "SCRAM-SHA-256"
+)
 
 // secureListener returns the settings of a further listener with TLS and SCRAM, and sets r.tls for its clients.
 func (r *run) secureListener(m beside.Member) (settings []string, err error) {

@@ -22,7 +22,7 @@ var (
 	memoryMiB = flag.Int("memory", 768, "Ottla's GOMEMLIMIT in MiB; Kafka gets three quarters of it as its heap")
 	slots     = flag.Int("slots", 1000, "max.incremental.fetch.session.cache.slots")
 	rounds    = flag.Int("rounds", 3, "how often each crowd is measured")
-	warmUp    = flag.Duration("warm-up", 20*time.Second, "how long Kafka serves large crowds before it is measured; Ottla serves one small crowd")
+	warmUp    = flag.Duration("warm-up", 20*time.Second, "how long Kafka serves crowds before it is measured; Ottla serves one small crowd")
 	profiles  = flag.String("profiles", "", "a directory for the nodes' logs, and for a CPU profile of Ottla under large crowds")
 )
 
@@ -33,6 +33,8 @@ const patience = 30 * time.Second
 type load struct {
 	name    string
 	clients int
+	// overwhelms says that a large crowd can break Kafka, which therefore warms up with small ones.
+	overwhelms bool
 	// prepare runs once on a new cluster.
 	prepare func(ctx context.Context, r *run) error
 	// gather does what is not measured, such as connecting, and returns the measured part.
@@ -42,7 +44,7 @@ type load struct {
 }
 
 var loads = []load{
-	{name: "metadata", clients: 2000, prepare: prepareMetadata, gather: gatherMetadata},
+	{name: "metadata", clients: 2000, overwhelms: true, prepare: prepareMetadata, gather: gatherMetadata},
 	{name: "fetch", clients: 5000, prepare: prepareFetch, gather: gatherFetch, finish: measureRefusedSessions},
 	{name: "consumer", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, consumerByName)},
 	{name: "pattern", clients: 2000, prepare: preparePattern, gather: rolling(patternTopics, consumerByPattern)},
@@ -128,14 +130,20 @@ func (r *run) warmUp(ctx context.Context, large int) error {
 	if _, err := r.serve(ctx, large/10); err != nil || !r.isKafka() {
 		return err
 	}
+	if r.load.overwhelms {
+		return r.serveFor(ctx, large/10, *warmUp)
+	}
 	return r.serveFor(ctx, large, *warmUp)
 }
 
 func (r *run) serveFor(ctx context.Context, size int, d time.Duration) error {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		if _, err := r.serve(ctx, size); err != nil {
+		res, err := r.serve(ctx, size)
+		if err != nil {
 			return err
 		}
+		fmt.Fprintf(os.Stderr, "    %s, unmeasured crowd of %d: %s of CPU time in %s\n",
+			r.Kind.Name, size, res.cpu.Round(time.Millisecond), res.elapsed.Round(time.Millisecond))
 	}
 	return nil
 }
