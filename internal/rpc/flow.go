@@ -1,9 +1,11 @@
 package rpc
 
-// Flow is the connection's side of a Produce request.
+// Flow is the connection's side of a request.
 type Flow interface {
-	// Appended tells that the handler no longer refers to the request's records, which frees their
+	// Appended tells that the handler of Produce no longer refers to the request's records, which frees their
 	// memory. isSlow says that the response will be slow, so the connection reads no further request
 	// until then. The handler calls it once before it responds, from any goroutine.
 	Appended(isSlow bool)
+	// IsMemoryShort reports whether a handler that can choose should keep its response small.
+	IsMemoryShort() bool
 }

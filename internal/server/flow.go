@@ -55,6 +55,9 @@ func (x *call) Appended(isSlow bool) {
 	}
 }
 
+// IsMemoryShort implements rpc.Flow.
+func (x *call) IsMemoryShort() bool { return x.conn.account.Short() }
+
 // hasSlowResponses reports whether the last Produce response was slow, or the next response already is.
 // The caller holds mu.
 func (conn *connection) hasSlowResponses(now time.Duration) bool {

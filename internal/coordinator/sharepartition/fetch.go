@@ -12,6 +12,10 @@ import (
 // recordLimitMode is the ShareAcquireMode in which MaxRecords is a strict limit.
 const recordLimitMode = 1
 
+// shortFetchBytes bounds a response while the node's memory is short. Unlike those of a Fetch, its records
+// are in memory until the client has read them.
+const shortFetchBytes = 32 << 10
+
 // fetch is the part of a ShareFetch that waits for records.
 type fetch struct {
 	*exchange
@@ -67,13 +71,16 @@ func (f *fetch) try() {
 	if f.reopenStale(); f.minBytes > 1 && !f.hasMinBytes() {
 		return
 	}
-	news := false
+	news, d := false, f.demand // a fetch that has used some of its demand ends
+	if f.ctx.Flow != nil && f.ctx.Flow.IsMemoryShort() {
+		d.bytes = min(d.bytes, shortFetchBytes)
+	}
 	for _, p := range f.partitions {
 		var records []byte
 		var ranges []acquiredRange
 		err := p.err
-		if err == nil && p.ready && p.verifying == 0 && f.records > 0 && f.bytes > 0 {
-			records, ranges, err = p.acquire(&f.demand)
+		if err == nil && p.ready && p.verifying == 0 && d.records > 0 && d.bytes > 0 {
+			records, ranges, err = p.acquire(&d)
 		}
 		if err != nil {
 			f.fail(p.key, err)

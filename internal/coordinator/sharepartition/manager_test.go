@@ -18,10 +18,11 @@ type stuckHost struct {
 	Host
 	reading  func()
 	released chan struct{}
+	onRead   func(maxBytes int) // may be nil
 }
 
 func (stuckHost) FeatureLevel(string) int16                 { return 1 }
-func (stuckHost) Setting(string, membership.Setting) string { return "1000" }
+func (stuckHost) Setting(string, membership.Setting) string { return "1000000" }
 
 func (stuckHost) HasPartition(uuid.UUID, int32) bool { return true }
 
@@ -46,7 +47,10 @@ func (stuckLog) Prefetch(int64, int) bool           { return true }
 func (stuckLog) StartOffset() int64                 { return 0 }
 func (stuckLog) OnHighWatermark(func(int64)) func() { return func() {} }
 
-func (l stuckLog) Read(int64, int, bool) ([]byte, []AbortedTxn, error) {
+func (l stuckLog) Read(_ int64, maxBytes int, _ bool) ([]byte, []AbortedTxn, error) {
+	if l.host.onRead != nil {
+		l.host.onRead(maxBytes)
+	}
 	if l.stuck {
 		l.host.reading()
 		<-l.host.released
@@ -79,4 +83,28 @@ func TestASlowDiskHoldsUpNoOtherGroup(t *testing.T) {
 	closed := make(chan struct{})
 	m.Close(func() { close(closed) })
 	<-closed
+}
+
+type flow struct {
+	rpc.Flow
+	isShort bool
+}
+
+func (f flow) IsMemoryShort() bool { return f.isShort }
+
+func TestAFetchIsSmallWhileMemoryIsShort(t *testing.T) {
+	for isShort, want := range map[bool]int{false: firstReadBytes, true: shortFetchBytes} {
+		reads := make(chan int, 10)
+		m := NewManager(real.New(real.Options{}), stuckHost{onRead: func(maxBytes int) { reads <- maxBytes }})
+		m.ShareFetch(&rpc.Context{Flow: flow{isShort: isShort}}, &protocol.ShareFetchRequest{
+			GroupId: new("g"), MemberId: new("m"), MaxRecords: 500, MaxBytes: 50 << 20, MaxWaitMs: 3_600_000,
+			Topics: []protocol.ShareFetchRequestFetchTopic{{Partitions: []protocol.ShareFetchRequestFetchPartition{{PartitionIndex: 1}}}},
+		}, func(*protocol.ShareFetchResponse) {})
+		if got := <-reads; got != want {
+			t.Errorf("memory is short: %v; the fetch read %d bytes, want %d", isShort, got, want)
+		}
+		closed := make(chan struct{})
+		m.Close(func() { close(closed) })
+		<-closed
+	}
 }
