@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -51,17 +50,26 @@ type socketBuffers struct {
 // largestSendBuffer returns the size that net.core.wmem_max lets a program set, if that is more than
 // autotuning reaches (net.ipv4.tcp_wmem). Otherwise it returns 0.
 func largestSendBuffer() int {
-	lastNumber := func(path string) int {
-		text, _ := os.ReadFile(path)
-		fields := strings.Fields("0 " + string(text))
-		n, _ := strconv.Atoi(fields[len(fields)-1])
-		return n
-	}
 	explicit := 2 * min(lastNumber("/proc/sys/net/core/wmem_max"), maxSendBufferBytes/2)
 	if automatic := lastNumber("/proc/sys/net/ipv4/tcp_wmem"); automatic > 0 && explicit > automatic {
 		return explicit
 	}
 	return 0
+}
+
+// lastNumber returns the last number of a sysctl, or 0. It runs for each accepted connection, and
+// os.ReadFile would make three times as many system calls.
+func lastNumber(path string) int {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(fd)
+	var text [64]byte
+	size, _ := unix.Read(fd, text[:])
+	fields := strings.Fields("0 " + string(text[:max(size, 0)]))
+	n, _ := strconv.Atoi(fields[len(fields)-1])
+	return n
 }
 
 func (b *socketBuffers) attach(c net.Conn, o env.ListenOptions, largeSend int) {
