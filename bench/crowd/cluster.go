@@ -114,7 +114,7 @@ type epochs struct{ quorum, partitions int32 }
 
 func (r *run) epochs(ctx context.Context) (e epochs, err error) {
 	// A node that a crowd has overwhelmed needs a while, and may no longer lead.
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := beside.Retry(ctx, 100*time.Millisecond, func() (err error) {
 		_, e.quorum, err = beside.QuorumLeader(ctx, r.admin.SeedBrokers()[0])

@@ -64,6 +64,7 @@ func main() {
 		voters = kinds[0]
 		return kinds
 	}, func(dir string, k *beside.Kind, out *beside.Figures) error {
+		var failures []error
 		for name := range strings.SplitSeq(*loadNames, ",") {
 			i := slices.IndexFunc(loads, func(l load) bool { return l.name == name })
 			if i < 0 {
@@ -75,11 +76,11 @@ func main() {
 			err := r.measureLoad(context.Background(), voters)
 			r.stop()
 			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
+				failures = append(failures, fmt.Errorf("%s: %w", name, err))
 			}
 			out.Turn()
 		}
-		return nil
+		return errors.Join(failures...)
 	})
 }
 
@@ -114,7 +115,7 @@ func (r *run) measureLoad(ctx context.Context, voters *beside.Kind) error {
 	}
 	after, err := r.epochs(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("the node has not recovered from the crowd: %w", err)
 	}
 	r.out.Add(r.load.name+": elections", "", float64(after.quorum-epochs.quorum))
 	r.out.Add(r.load.name+": leader changes by fencing", "", float64(after.partitions-epochs.partitions))
