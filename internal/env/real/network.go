@@ -60,7 +60,7 @@ func (l *listener) Close() error {
 }
 
 func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
-	backoff := time.Millisecond
+	backoff, handshakes := time.Millisecond, newHandshakeSlots()
 	for {
 		c, err := l.l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -92,7 +92,7 @@ func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.C
 		}
 		go k.run(func() bool {
 			k.handler = accept(k)
-			return k.handler != nil && k.handshake(o.HandshakeTimeout)
+			return k.handler != nil && k.handshake(o.HandshakeTimeout, handshakes)
 		})
 	}
 }

@@ -10,8 +10,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,9 +27,38 @@ const maxHandshakeBytes = 48 << 10
 
 var errLongHandshake = errors.New("the client sent more than 48 KiB; shorten its certificate chain")
 
+// newHandshakeSlots bounds the handshakes that compute at once on a listener. Thousands that were all runnable
+// would make every other goroutine, such as the quorum's, wait a second for a core.
+func newHandshakeSlots() slots { return make(slots, max(runtime.GOMAXPROCS(0)-1, 1)) }
+
+// handshakeTurn is a handshake's use of those slots. It has one from the arrival of a message until it next
+// uses the socket, and so never while it waits for its client.
+type handshakeTurn struct {
+	slots    slots
+	canceled <-chan struct{}
+	isHeld   atomic.Bool
+}
+
+func (t *handshakeTurn) begin() error {
+	if t.isHeld.Load() {
+		return nil
+	}
+	if !t.slots.takeUnless(t.canceled) {
+		return net.ErrClosed
+	}
+	t.isHeld.Store(true)
+	return nil
+}
+
+func (t *handshakeTurn) end() {
+	if t.isHeld.Swap(false) {
+		t.slots.release()
+	}
+}
+
 // handshake completes TLS on an accepted connection, as soon as its listener is serving. It returns
 // false on failure.
-func (k *conn) handshake(timeout time.Duration) bool {
+func (k *conn) handshake(timeout time.Duration, computing slots) bool {
 	c, ok := k.socket.(*tls.Conn)
 	if !ok {
 		return true
@@ -39,11 +70,13 @@ func (k *conn) handshake(timeout time.Duration) bool {
 	defer cancel()
 	socket := c.NetConn().(*batchingConn)
 	socket.inHandshake = true
+	socket.turn.slots, socket.turn.canceled = computing, ctx.Done()
 	done := make(chan error)
 	// The handshake needs a deep stack. It runs on a temporary goroutine, so that the stack of the
 	// connection's long-lived goroutine stays small.
 	go func() { done <- c.HandshakeContext(ctx) }()
 	err := <-done
+	socket.turn.end()
 	socket.inHandshake = false
 	if err == nil {
 		return true
@@ -97,6 +130,7 @@ type batchingConn struct {
 
 	inHandshake    bool // set only on accepted connections
 	handshakeBytes int
+	turn           handshakeTurn
 	plaintext      []byte // the start of a frame that came in place of the handshake
 
 	mu        sync.Mutex  // needed because crypto/tls can also write during a Read
@@ -112,12 +146,21 @@ func (c *batchingConn) Read(p []byte) (int, error) {
 	if c.handshakeBytes >= maxHandshakeBytes {
 		return 0, errLongHandshake
 	}
+	if c.ahead == nil {
+		c.turn.end()
+	}
 	n, err := c.read(p[:min(len(p), maxHandshakeBytes-c.handshakeBytes)])
 	if c.handshakeBytes == 0 && n > 0 {
 		c.plaintext = plaintextStart(p[:n])
 	}
 	c.handshakeBytes += n
-	return n, err
+	if err != nil {
+		return n, err
+	}
+	if err := c.turn.begin(); err != nil {
+		return 0, err
+	}
+	return n, nil
 }
 
 func (c *batchingConn) read(p []byte) (int, error) {
@@ -143,6 +186,7 @@ func (c *batchingConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.collected == nil {
+		c.turn.end()
 		return c.Conn.Write(p)
 	}
 	c.collected.B = append(c.collected.B, p...)
