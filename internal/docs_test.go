@@ -80,7 +80,7 @@ func TestTheGuideNeedsNoDesignPage(t *testing.T) {
 
 // TestReleasedLinksStay: every link that a release prints still leads to its page and heading.
 func TestReleasedLinksStay(t *testing.T) {
-	for line := range strings.Lines(readPage(t, "internal/testdata/released_links.txt")) {
+	for line := range strings.Lines(readPage(t, "internal/released_links.txt")) {
 		target := strings.TrimSpace(line)
 		if target == "" || strings.HasPrefix(target, "#") {
 			continue
