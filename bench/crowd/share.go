@@ -23,8 +23,8 @@ const sharePartitions = fetchPartitions
 type shareLoad struct{ batchRecords, fetchRecords, recordsPerWorker int }
 
 var (
-	smallBatches = shareLoad{batchRecords: 1, fetchRecords: 10, recordsPerWorker: 1000}
-	largeBatches = shareLoad{batchRecords: 500, fetchRecords: 500, recordsPerWorker: 15_000}
+	smallBatches = shareLoad{batchRecords: 1, fetchRecords: 10, recordsPerWorker: 200}
+	largeBatches = shareLoad{batchRecords: 500, fetchRecords: 500, recordsPerWorker: 5000}
 )
 
 // backlog is a topic that all crowds of one size read, each as a new group.
