@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +33,7 @@ func (l *auditLog) record(ctx *rpc.Context, a acl.Action, d acl.Decision) {
 	level, message, skipped := slog.LevelDebug, "Allowed operation", 0
 	if !d.Allowed {
 		l.denied.Add(1)
-		ctx.Explain(denial{a, d})
+		ctx.Explain(denial{a.Operation, a.ResourceType, strings.Clone(a.ResourceName[:min(len(a.ResourceName), maxDeniedName)]), d})
 		var ok bool
 		if skipped, ok = l.admit(); !ok {
 			return
@@ -59,12 +60,16 @@ func (l *auditLog) record(ctx *rpc.Context, a acl.Action, d acl.Decision) {
 
 // denial is the cause of an authorization error. Its text is made only if the table of refusals needs it.
 type denial struct {
-	action   acl.Action
-	decision acl.Decision
+	operation, resourceType int8
+	name                    string
+	decision                acl.Decision
 }
 
+// maxDeniedName bounds the bytes of a resource's name that a connection keeps with a denial.
+const maxDeniedName = 250
+
 func (d denial) Error() string {
-	what := fmt.Sprintf("%s on %s:%.250s", acl.OperationText(d.action.Operation), acl.ResourceText(d.action.ResourceType), d.action.ResourceName)
+	what := fmt.Sprintf("%s on %s:%s", acl.OperationText(d.operation), acl.ResourceText(d.resourceType), d.name)
 	if d.decision.ACL != nil {
 		return fmt.Sprintf("an ACL denies %s: %s", what, d.decision.ACL)
 	}
@@ -73,7 +78,7 @@ func (d denial) Error() string {
 
 // Unwrap returns the protocol error with which a request usually fails after this denial.
 func (d denial) Unwrap() error {
-	switch d.action.ResourceType {
+	switch d.resourceType {
 	case acl.ResourceTopic:
 		return kerr.TopicAuthorizationFailed
 	case acl.ResourceGroup:
