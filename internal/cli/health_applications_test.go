@@ -3,8 +3,16 @@ package cli
 import (
 	"bytes"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
+	"math/big"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -235,9 +243,21 @@ func TestHealthTriesOtherPaths(t *testing.T) {
 	t.Parallel()
 	nodes, secured := withApplicationsListener(t)
 	advertise(t, nodes[1], secured[1], fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0]))
-	nodes[2].Set(t, "max.connections=40", "inter.broker.listener.name=PLAINTEXT")
+	nodes[2].Set(t, "listener.name.apps.max.connections=40")
 	servers, at := launchAll(t, nodes)
 	awaitResult(t, "health"+at, 0, `^The cluster is healthy, but some clients cannot reach a broker.*FAILING: Broker 2's address for the listener APPS takes no connection`)
+	// One run must do, also if the other listener is slower than the tool's own.
+	slow := admin.WithDialer(t.Context(), func(ctx context.Context, network, address string) (net.Conn, error) {
+		if slices.Contains(secured, address) && admin.Sleep(ctx, 200*time.Millisecond) != nil {
+			return nil, ctx.Err()
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	})
+	var out strings.Builder
+	run(slow, strings.Fields("ottla health --timeout 1m"+at), strings.NewReader(""), &out, &out)
+	if text := out.String(); strings.Count(text, "FAILING") != 1 || !strings.Contains(text, "FAILING: Broker 2's") || strings.Contains(text, "Not checked") {
+		t.Errorf("with a slow listener, the report is:\n%s", text)
+	}
 	if log := servers[0].Log(); strings.Contains(log, "Closing connection") {
 		t.Errorf("the probe of a listener looks like a failed client:\n%s", log)
 	}
@@ -247,7 +267,7 @@ func TestHealthTriesOtherPaths(t *testing.T) {
 		c := a.client(fmt.Sprint("leaky-", i), kgo.SASL(plain.Auth{User: "shop", Pass: "new"}.AsMechanism()))
 		a.repeat(func(ctx context.Context) { _, _ = c.SeedBrokers()[0].Request(ctx, admin.NewAPIVersionsRequest()) })
 	}
-	awaitResult(t, "health"+at, 1, `OUTAGE: Node 3: New connections wait.*max.connections \(40\).*client "leaky-\*" of User:shop at 127.0.0.1 holds \d\d connections`)
+	awaitResult(t, "health"+at, 1, `OUTAGE: Node 3: New connections wait.*listener.name.apps.max.connections \(40\).*client "leaky-\*" of User:shop at 127.0.0.1 holds \d\d connections`)
 }
 
 func TestHealthAsksASilentBrokersOtherPorts(t *testing.T) {
@@ -265,4 +285,28 @@ func TestHealthAsksASilentBrokersOtherPorts(t *testing.T) {
 	if strings.Contains(out, "firewall") {
 		t.Errorf("the report guesses although it knows the cause:\n%s", out)
 	}
+}
+
+func TestHealthNamesAnExpiredCertificate(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	needs(t, err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(1_500_000_000, 0), NotAfter: time.Unix(1_600_000_000, 0)}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	needs(t, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	needs(t, err)
+	keystore := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
+	n := servertest.New(t, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,APPS:SSL",
+		"ssl.keystore.type=PEM", "ssl.keystore.location="+settingsFile(t, string(keystore)))
+	secured := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
+	advertise(t, n, secured, secured)
+	launchNode(t, n, "-t one --standalone")
+	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy[^\n]*\nIf one`)
+	if conn, err := tls.Dial("tcp", secured, nil); err == nil {
+		conn.Close()
+		t.Fatal("a client accepts the certificate")
+	}
+	awaitResult(t, "health -b "+n.Bootstrap, 0, `its TLS handshake fails.*listener APPS expired at 2020-09-13`)
 }

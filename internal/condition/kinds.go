@@ -117,7 +117,7 @@ var Kinds = []Description{
 	},
 	{
 		Kind:    UnsafeSetting,
-		Summary: "The settings give less protection than they appear to",
+		Summary: "A safety setting is weaker than the node's file says",
 		Remedy:  "Change the setting as described",
 	},
 	{
@@ -133,7 +133,7 @@ var Kinds = []Description{
 	{
 		Kind:    ConnectionLimit,
 		Summary: "New connections wait, because the node has as many as it allows",
-		Remedy:  "Stop the client that leaks connections, or raise max.connections, the memory or the open file limit",
+		Remedy:  "Stop the client that leaks connections, or raise the setting that is named here, the memory or the open file limit",
 	},
 	{
 		Kind:    MemoryLimit,

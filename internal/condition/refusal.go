@@ -70,9 +70,9 @@ func clip(text string, limit int) string { return text[:min(len(text), limit)] }
 
 // mapNames applies a function to each name that a client chooses.
 func (c Case) mapNames(f func(string) string) Case {
-	for _, name := range [...]*string{&c.Client, &c.User, &c.Claimed, &c.Topic, &c.Group, &c.TransactionalID} {
-		*name = f(*name)
-	}
+	c.Client, c.User = f(c.Client), f(c.User)
+	c.Claimed, c.Topic = f(c.Claimed), f(c.Topic)
+	c.Group, c.TransactionalID = f(c.Group), f(c.TransactionalID)
 	return c
 }
 

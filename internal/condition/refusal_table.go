@@ -36,17 +36,18 @@ type share struct {
 	names  [3]string
 }
 
-// sharesOf returns the shares toward which the row of a case counts, or its summary.
-func sharesOf(c Case, isSummary bool) []share {
+// maxShares is the most shares toward which one row counts.
+const maxShares = 5
+
+// appendShares appends the shares toward which the row of a case counts, or its summary.
+func appendShares(all []share, c Case, isSummary bool) []share {
 	source := [3]string{c.Address, c.User}
 	address := share{kind: ofAddress, names: [3]string{c.Address}}
 	if isSummary {
-		return []share{{summaryOfSource, c.Reason, source}, {kind: summaryOfReason, reason: c.Reason}, address}
+		return append(all, share{summaryOfSource, c.Reason, source}, share{kind: summaryOfReason, reason: c.Reason}, address)
 	}
-	return []share{
-		{ofSource, c.Reason, source}, {ofClient, c.Reason, [3]string{c.Address, c.User, c.Client}},
-		{ofFleet, c.Reason, [3]string{c.User + c.Claimed, c.Topic, c.Group + c.TransactionalID}}, {kind: ofReason, reason: c.Reason}, address,
-	}
+	return append(all, share{ofSource, c.Reason, source}, share{ofClient, c.Reason, [3]string{c.Address, c.User, c.Client}},
+		share{ofFleet, c.Reason, [3]string{c.User + c.Claimed, c.Topic, c.Group + c.TransactionalID}}, share{kind: ofReason, reason: c.Reason}, address)
 }
 
 // summaryOf leaves out the names of which there are too many. If one client has used up its share, these are its
@@ -119,17 +120,18 @@ func (t *refusalTable) rowFor(c Case, now time.Time) *row {
 	if r := t.rows[c]; r != nil {
 		return r
 	}
-	usedUp, hasRoom := t.room(sharesOf(c, false))
+	var scratch [maxShares]share // a flood of refusals allocates nothing
+	usedUp, hasRoom := t.room(appendShares(scratch[:0], c, false))
 	if hasRoom {
 		c = c.cloned()
-		return t.insert(c, sharesOf(c, false), now)
+		return t.insert(c, appendShares(nil, c, false), now)
 	}
 	if r := t.rows[summaryOf(c, usedUp)]; r != nil {
 		return r
 	}
-	if _, hasRoom := t.room(sharesOf(c, true)); hasRoom {
+	if _, hasRoom := t.room(appendShares(scratch[:0], c, true)); hasRoom {
 		c = c.cloned()
-		return t.insert(summaryOf(c, usedUp), sharesOf(c, true), now)
+		return t.insert(summaryOf(c, usedUp), appendShares(nil, c, true), now)
 	}
 	nameless := Case{Reason: c.Reason, Listener: c.Listener, IsFromNode: c.IsFromNode, IsRoutine: c.IsRoutine, IsSummary: true}
 	if r := t.rows[nameless]; r != nil {

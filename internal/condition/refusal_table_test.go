@@ -107,7 +107,7 @@ func TestTheTableIsBoundedAndEmptiesItself(t *testing.T) {
 	}
 	*now = now.Add(refusalLifetime + time.Second)
 	s.Refuse(Refusal{Case: Case{Reason: FailedTLS}})
-	if table := s.refusals; len(table.rows) != 1 || len(table.used) != len(sharesOf(Case{}, false)) {
+	if table := s.refusals; len(table.rows) != 1 || len(table.used) != maxShares {
 		t.Errorf("%d rows and %d shares remain", len(table.rows), len(table.used))
 	}
 }

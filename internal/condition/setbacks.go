@@ -15,13 +15,14 @@ const (
 	LoginFailed         Reason = "login_failed"          // its own login at the row's Address has failed
 	ConnectFailed       Reason = "connect_failed"        // it cannot connect to that Address
 	UncleanRestart      Reason = "unclean_restart"       // the broker whose id is in Address has registered after a crash
+	Demotion            Reason = "demotion"              // this controller has demoted the broker whose id is in Address
 )
 
 // setbackLifetimes says how long each setback outlives its last failure. A node repeats a refused request within
 // seconds, but one attempt to connect can take 30 s to fail.
 var setbackLifetimes = map[Reason]time.Duration{
 	DeniedClusterAction: 15 * time.Second, DeniedBeforeACLs: 15 * time.Second, LoginFailed: 15 * time.Second,
-	ConnectFailed: 2 * time.Minute, UncleanRestart: refusalLifetime,
+	ConnectFailed: 2 * time.Minute, UncleanRestart: refusalLifetime, Demotion: refusalLifetime,
 }
 
 // minRepeats is how often a denial or a failed login must occur to be a setback. A tool's single attempt is none.
@@ -43,7 +44,7 @@ type Setback struct {
 // Setbacks returns the current setbacks, sorted by kind and subject.
 func (s *Set) Setbacks() (all []Setback) {
 	isRepeated := func(r *Refusal) bool {
-		return r.Count >= minRepeats || r.Reason == ConnectFailed || r.Reason == UncleanRestart
+		return r.Count >= minRepeats || r.Reason == ConnectFailed || r.Reason == UncleanRestart || r.Reason == Demotion
 	}
 	for _, r := range s.reportedRows(func(r *Refusal) bool { return r.isSetback() && !r.IsSummary && isRepeated(r) }) {
 		all = append(all, Setback{Kind: r.Reason, Subject: cmp.Or(r.User, r.Address), Detail: r.Detail, Count: r.Count, First: r.First, Last: r.Last})

@@ -131,6 +131,7 @@ func (c *Controller) showVerdicts(demoted map[int32]demotion.Verdict) {
 		c.cfg.Conditions.Raise(condition.BrokerDemoted, subject(id), demoted[id].Reason)
 		if _, wasDemoted := before[id]; !wasDemoted {
 			c.logger.Warn("Demoted a sick broker; check its disks and its network", "broker", id, "reason", demoted[id].Reason)
+			c.cfg.Conditions.Refuse(condition.Refusal{Case: condition.Case{Reason: condition.Demotion, Address: subject(id).Node}, Detail: demoted[id].Reason})
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(before)) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -40,6 +41,8 @@ type limits struct {
 	memory      [2]*admission.Memory      // by Kind
 	interBroker *admission.Memory
 	maxElements int
+	// fullListener names the listener at which a connection has last waited, if the limit was that listener's own.
+	fullListener atomic.Pointer[string]
 }
 
 // initLimits takes the limits from the settings; without settings the defaults apply.
@@ -68,7 +71,12 @@ func (s *Server) initLimits() {
 	}
 }
 
-func (s *Server) onConnectionWait(listener string, limit int) (done func()) {
+func (s *Server) onConnectionWait(listener string, limit int, isListeners bool) (done func()) {
+	if isListeners {
+		s.fullListener.Store(&listener)
+		return s.opts.ConnectionAlarm.Waiting(fmt.Sprintf("%s (%d)", config.ListenerKey(listener, "max.connections"), limit))
+	}
+	s.fullListener.Store(nil)
 	return s.opts.ConnectionAlarm.Waiting(fmt.Sprintf("max.connections (%d) on listener %s", limit, listener))
 }
 

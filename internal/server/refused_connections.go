@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
@@ -59,10 +60,26 @@ func (conn *connection) noteClosed(loggedReason string, err error) {
 	if err != nil {
 		refusal.Detail = err.Error()
 	}
+	if c.Reason == condition.FailedTLS && !errors.As(err, new(*env.PlaintextError)) {
+		refusal.Detail = cmp.Or(conn.listener.expiredCertificate(), refusal.Detail)
+	}
 	if frame, ok := errors.AsType[*env.FrameError](err); ok {
 		refusal.Detail += " (the limit is " + conn.server.limitOf(frame).Value.String() + ")"
 	}
 	conn.server.opts.Conditions.Refuse(refusal)
+}
+
+// expiredCertificate describes the listener's own certificate if that has expired, and otherwise returns "".
+func (l *listener) expiredCertificate() string {
+	profile := l.security.Profile()
+	if profile == nil || profile.Store == nil {
+		return ""
+	}
+	expiry, exists := profile.Store.Expiry()["keystore"]
+	if !exists || l.server.env.Now().Before(expiry) {
+		return ""
+	}
+	return fmt.Sprintf("a certificate in the keystore of node %d's listener %s expired at %s; renew it", l.server.opts.NodeID, l.name, expiry.UTC().Format(time.RFC3339))
 }
 
 // plaintextClient returns the client id of a request that was sent to a TLS listener without TLS, or "".
@@ -110,7 +127,9 @@ func (s *Server) holders() (all []condition.Holder) {
 	s.mu.Lock()
 	conns := make([]*connection, 0, len(s.conns))
 	for conn := range s.conns {
-		conns = append(conns, conn)
+		if full := s.fullListener.Load(); full == nil || *full == conn.listener.name {
+			conns = append(conns, conn)
+		}
 	}
 	s.mu.Unlock()
 	counts := map[condition.Holder]int{}

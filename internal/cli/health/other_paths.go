@@ -29,7 +29,8 @@ type paths struct {
 	asides  []diagnosis.Node // the silent brokers' other ports that have responded; guarded by Survey.mu
 }
 
-// learnPaths takes the layout from the first report that has one, and starts to probe the listeners that the tool does not use.
+// learnPaths takes the layout from the first report that has one, and starts to probe the listeners that the tool does not
+// use. The probes outlive the visit, so ctx must be that of the whole survey.
 func (s *Survey) learnPaths(ctx context.Context, v *visit) {
 	if v.Report == nil || v.Report.Layout == nil || v.Self() == nil {
 		return
@@ -40,7 +41,7 @@ func (s *Survey) learnPaths(ctx context.Context, v *visit) {
 		if !s.target.WithApplications {
 			return
 		}
-		s.Listeners = otherListeners(s.paths.layout.Endpoints, v.brokers)
+		s.Listeners = otherListeners(s.paths.layout.Endpoints, v.registered)
 		for _, l := range s.Listeners {
 			s.paths.probing.Go(func() { s.probe(ctx, l.Attempts) })
 		}
@@ -129,6 +130,7 @@ func (s *Survey) greetOrAskAround(ctx context.Context, v *visit) error {
 	err := s.greet(ctx, v)
 	stop()
 	asking.Wait()
+	s.learnPaths(ctx, v)
 	return err
 }
 

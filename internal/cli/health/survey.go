@@ -63,9 +63,10 @@ type visit struct {
 	diagnosis.Node
 	client       *admin.Client
 	isDenied     bool
-	countsAdding bool // see diagnosis.MinISR
-	brokers      []kmsg.DescribeClusterResponseBroker
-	quorum       *kmsg.DescribeQuorumResponse // from the active controller
+	countsAdding bool                                 // see diagnosis.MinISR
+	brokers      []kmsg.DescribeClusterResponseBroker // with the addresses from Metadata
+	registered   []kmsg.DescribeClusterResponseBroker // as DescribeCluster has listed them
+	quorum       *kmsg.DescribeQuorumResponse         // from the active controller
 	quorumErr    error
 	view         *condition.Identity // of a controller
 }
@@ -185,14 +186,13 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	v.IsController = resp.ErrorCode != 0 // a broker lists the brokers to everybody
 	v.isDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code
 	v.ClusterID = resp.ClusterID
-	v.brokers = resp.Brokers
+	v.brokers, v.registered = slices.Clone(resp.Brokers), resp.Brokers
 	v.countsAdding = !admin.MinISRExcludesAdding(resp)
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == condition.Tag {
 			v.readReport(value)
 		}
 	})
-	s.learnPaths(ctx, v)
 	if v.IsController && v.ClusterID == "" {
 		req.EndpointType = controllerEndpoints
 		req.IncludeFencedBrokers = false

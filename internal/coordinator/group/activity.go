@@ -98,7 +98,8 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 	for _, e := range events {
 		longestPollMs = max(longestPollMs, int64(e.rebalanceTimeoutMs))
 	}
-	if dropouts, lastMs := findDropouts(events, nowMs-max(recentMs, 4*longestPollMs)); nowMs-lastMs <= max(stillAfterMs, 2*longestPollMs) {
+	dropouts, last := findDropouts(events, nowMs-max(recentMs, 4*longestPollMs))
+	if nowMs-last.atMs <= max(stillAfterMs, 2*int64(last.rebalanceTimeoutMs)) {
 		p.Dropouts = dropouts
 	}
 	for _, e := range events {
@@ -120,8 +121,8 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 
 // findDropouts looks for connections that have joined as a new member twice. A deployment starts new processes with new
 // connections, so it has none. A client that unsubscribes and subscribes again does not count either, if it has left
-// before its max.poll.interval.ms could run out. findDropouts also returns the time of the last such join.
-func findDropouts(events []event, sinceMs int64) (all []condition.Dropout, lastMs int64) {
+// before its max.poll.interval.ms could run out. findDropouts also returns the last such join.
+func findDropouts(events []event, sinceMs int64) (all []condition.Dropout, last event) {
 	joins, leaves := map[uint64]event{}, map[uint64]event{} // the latest of each connection
 	joinedOver := map[uint64]uint64{}                       // by member; franz-go leaves over another connection than it joins
 	total := 0
@@ -145,13 +146,13 @@ func findDropouts(events []event, sinceMs int64) (all []condition.Dropout, lastM
 			Client: e.client, Address: e.address, HasLeft: hasLeft, Reason: leave.reason, MaxPoll: ms(e.rebalanceTimeoutMs),
 		})
 		total++
-		lastMs = e.atMs
+		last = e
 	}
 	if total < minDropouts {
-		return nil, 0
+		return nil, event{}
 	}
 	slices.SortStableFunc(all, func(a, b condition.Dropout) int { return b.Count - a.Count })
-	return all[:min(len(all), maxListed)], lastMs
+	return all[:min(len(all), maxListed)], last
 }
 
 func countDropout(all []condition.Dropout, d condition.Dropout) []condition.Dropout {

@@ -63,7 +63,8 @@ type Suspect struct {
 	condition.GroupProgress
 	// Behind has the partitions whose offset is before their end, those with the most lag first.
 	Behind []Behind
-	// IsMoving is set if another of the group's offsets has moved within Patience.
+	// IsMoving is set if another of the group's offsets has moved within Patience. It is not set for a group that
+	// restarts in a loop, which reads a little of its other partitions before each crash.
 	IsMoving bool
 	// Patience is the longest time for which this group's offsets usually stand still while it works.
 	Patience time.Duration
@@ -147,7 +148,7 @@ func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (sus
 	}
 	patienceMs := max(stillAfterMs, 2*offsets.pace.pauseMs())
 	suspect.Patience = duration.Millis(patienceMs)
-	suspect.IsMoving = nowMs-offsets.pace.movedMs < patienceMs
+	suspect.IsMoving = nowMs-offsets.pace.movedMs < patienceMs && !isRestarting
 	// Without a known pace, a member may be busy for its max.poll.interval.ms. One that keeps committing is not busy.
 	isCommitting := nowMs-offsets.lastCommitMs < stillAfterMs/2
 	if offsets.pace.moves < minMoves && !isRestarting && !isCommitting {

@@ -75,6 +75,7 @@ func TestOnlyAMemberThatKeepsRunningDropsOut(t *testing.T) {
 				connection++
 			}
 		}
+		events = append(events, event{atMs: nowMs, isJoin: true, connection: 99, rebalanceTimeoutMs: 300_000}) // with a new setting
 		got := 0
 		p, _ := summarize("g", events, nowMs+c.agoMs)
 		for _, d := range p.Dropouts {

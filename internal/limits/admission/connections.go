@@ -44,8 +44,8 @@ const (
 // Connections counts the connections of one role of a node: the broker's or the controller's.
 type Connections struct {
 	// OnWait, if set before the first connection, is called when a connection starts to wait for a
-	// slot, and its result when the wait ends. Neither may block.
-	OnWait func(listener string, limit int) (done func())
+	// slot, and its result when the wait ends. Neither may block. isListeners is set if the limit is the listener's own.
+	OnWait func(listener string, limit int, isListeners bool) (done func())
 	// OnRefuse, if set like OnWait, is called for a connection whose address has as many as its limit allows.
 	OnRefuse func(listener string, ip netip.Addr, limit int)
 
@@ -223,7 +223,7 @@ func (g *Gate) add(a *Account) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if limit, full := g.full(); full && c.OnWait != nil {
-		done := c.OnWait(g.name, limit)
+		done := c.OnWait(g.name, limit, limit != c.limits.Total.Connections)
 		defer done()
 	}
 	for ; ; c.changed.Wait() {

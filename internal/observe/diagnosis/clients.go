@@ -17,7 +17,9 @@ import (
 
 const (
 	// The findings about clients that are printed in full: those that go on, and those that have ended.
-	maxOngoing, maxPast = 12, 5
+	maxOngoing, maxPast = 20, 5
+	// maxTitles bounds the further ones that go on, and are only named.
+	maxTitles = 50
 	// maxRefusals bounds the rows that one finding carries for programs.
 	maxRefusals = 20
 	// requestTimeout is the clients' default of request.timeout.ms. A quota that delays a client for longer fails its requests.
@@ -225,9 +227,11 @@ func (o *Observation) olderClientFindings() (all []Finding) {
 	return all
 }
 
-// shorten replaces the findings about clients beyond the first few by one that counts them. The findings are sorted.
+// shorten replaces the findings about clients beyond the first few by one finding, which keeps only the titles of those
+// that go on. The findings are sorted.
 func shorten(all []Finding) []Finding {
 	var ongoing, past, omitted int
+	var titles []string
 	all = slices.DeleteFunc(all, func(f Finding) bool {
 		switch {
 		case f.isPast:
@@ -241,11 +245,14 @@ func shorten(all []Finding) []Finding {
 		if isOmitted {
 			omitted++
 		}
+		if isOmitted && !f.isPast && len(titles) < maxTitles {
+			titles = append(titles, f.Title)
+		}
 		return isOmitted
 	})
 	if omitted == 0 {
 		return all
 	}
-	title := fmt.Sprintf("The list leaves out %s about clients", plural.Count(omitted, "further finding"))
-	return append(all, Finding{Severity: Note, Kind: moreFindings, Title: title, Next: []string{"explain", "problems"}})
+	title := fmt.Sprintf("The list leaves out the details of %s about clients", plural.Count(omitted, "further finding"))
+	return append(all, Finding{Severity: Note, Kind: moreFindings, Title: title, Evidence: titles, Next: []string{"explain", "problems"}})
 }

@@ -92,6 +92,9 @@ func TestACauseComesBeforeItsConsequences(t *testing.T) {
 			t.Errorf("a producer without a transactional id gets advice about transactions:\n%s", text)
 		}
 	}
+	lifted := failures(condition.Case{Reason: condition.Throttled, Client: "shop"}, 200, 100, 10)
+	lifted.Delay = 10 * time.Minute
+	expectText(t, observing(1, lifted), `^\[\]\nnote A quota has slowed client "shop" earlier`)
 	fenced := failures(condition.Case{Reason: "PRODUCER_FENCED", Client: "p", TransactionalID: "pay"}, 60, 0, 10)
 	timedOut := failures(condition.Case{Reason: condition.TransactionTimedOut, TransactionalID: "pay"}, 55, 5, 10)
 	expectText(t, observing(1, fenced, timedOut), `^.*\nfailing The producer "pay" keeps failing: its transactions time out.*as a result, PRODUCER_FENCED.*\n$`)
@@ -99,10 +102,10 @@ func TestACauseComesBeforeItsConsequences(t *testing.T) {
 
 func TestTheFirstLineCountsWhatTheListLeavesOut(t *testing.T) {
 	var rows []condition.Refusal
-	for i := range 20 {
+	for i := range 28 {
 		rows = append(rows, failures(condition.Case{Reason: "INVALID_RECORD", User: fmt.Sprint("User:", i)}, 60, 0, 1))
 	}
-	expectText(t, observing(1, rows...), `^\[20 applications are failing\]\n(failing .*\n){12}note The list leaves out 8 further findings`)
+	expectText(t, observing(1, rows...), `^\[28 applications are failing\]\n(failing .*\n){20}note The list leaves out the details of 8 further findings.* keeps failing`)
 }
 
 func TestAListenerFailsOnlyBesideSiblingsThatWork(t *testing.T) {

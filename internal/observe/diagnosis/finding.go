@@ -52,6 +52,7 @@ const (
 	singleReplica       Kind = "single_replica"
 	singleCoordinator   Kind = "internal_single_replica"
 	uncleanRestarts     Kind = "unclean_restarts"
+	recentDemotions     Kind = "recent_demotions"
 	nodeRefused         Kind = "node_refused"
 	listenerUnreachable Kind = "listener_unreachable"
 	groupStuck          Kind = "group_stuck"
@@ -142,6 +143,7 @@ var explanations = []struct {
 	{cause: noController, symptoms: []Kind{cutOffBroker}},
 	{cause: nodesDenied, symptoms: []Kind{noController, voterBehind, cutOffBroker, replicaBehind}},
 	{cause: nodeLoginFails, symptoms: []Kind{noController, voterBehind, cutOffBroker, replicaBehind}},
+	{cause: recentDemotions, symptoms: []Kind{leaderNotPreferred}},
 	{cause: wrongNode, symptoms: []Kind{Kind(condition.SharedAddress)}},
 	{cause: Kind(condition.SharedAddress), symptoms: []Kind{replicaBehind}},
 	{cause: Kind(condition.DiskFull), symptoms: []Kind{voterBehind, replicaBehind}, isSameNode: true},
@@ -157,7 +159,7 @@ func (o *Observation) Findings() []Finding {
 // Diagnose is Findings with a summary, which also counts the findings that the list leaves out.
 func (o *Observation) Diagnose() ([]Finding, Summary) {
 	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
-		o.conditionFindings(), o.restartFindings(), o.listenerFindings(), o.applicationFindings())
+		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.applicationFindings())
 	all = groupSymptoms(all)
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	summary := summarize(all)

@@ -50,7 +50,8 @@ func groupFinding(g Group) Finding {
 	default:
 		f.Title = fmt.Sprintf("Group %q makes no progress in %s-%d", g.ID, g.Stuck[0].Topic, g.Stuck[0].Partition)
 		f.Remedies = []string{"read the log of the consumer that owns the partition: it may fail on the record at that offset, hang, or have stopped committing. " +
-			"To give that record up, stop the group and run ottla consumer-groups --reset-offsets --topic TOPIC:PARTITION --shift-by 1"}
+			fmt.Sprintf("To give that record up, stop the group and run ottla consumer-groups --reset-offsets --group GROUP --topic %s:%d --shift-by 1 --execute",
+				g.Stuck[0].Topic, g.Stuck[0].Partition)}
 	}
 	return f
 }

@@ -59,3 +59,11 @@ func TestAnEmptiedBrokerIsOnlyARisk(t *testing.T) {
 	o.Emptied = []int32{4}
 	expectText(t, o, "^.*\nrisk Broker 4 .*unregister --id 4")
 }
+
+func TestAPastDemotionExplainsTheLeaders(t *testing.T) {
+	o := withPartition(t, false, []int32{2, 1}, []int32{2})
+	o.Census.causes = map[cause]*tally{{leaderNotPreferred, NoNode}: {}}
+	demotion := condition.Setback{Kind: condition.Demotion, Subject: "2", Detail: "its followers get no response", Count: 2, First: noon, Last: noon}
+	o.Nodes = []Node{{ID: 1, Report: &condition.Report{Time: noon, Setbacks: []condition.Setback{demotion}}}}
+	expectText(t, o, `^\[broker 2 keeps being demoted\]\nrisk .* 2 times.*its followers get no response the preferred replica does not lead.*\n$`)
+}

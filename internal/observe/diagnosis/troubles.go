@@ -61,14 +61,16 @@ func (t *trouble) goesOn() bool {
 	}
 	occasions := slices.Max(slices.Collect(maps.Values(byNode)))
 	first, last := t.ages()
-	if last < t.longestDelay() && t.longestDelay() >= requestTimeout { // a quota still holds the client
+	// A quota may still hold the client. One that is held for longer than its request timeout connects again, and is counted again.
+	held := min(t.longestDelay(), 2*requestTimeout)
+	if last < held && held >= requestTimeout {
 		return true
 	}
 	if occasions < minOccasions || first-last < minRun {
 		return false
 	}
 	usualPause := (first - last) / time.Duration(occasions-1)
-	return last-t.longestDelay() <= min(max(3*usualPause, minSilence), maxSilence)
+	return last <= min(max(3*usualPause, held+minSilence), maxSilence)
 }
 
 // merge joins the troubles whose first rows have the same key, in the order of their first appearance.
@@ -98,12 +100,12 @@ func sameFamily(c condition.Case) condition.Case {
 	return c
 }
 
-// sameApplication also ignores the topic, and the client ids within a group.
+// sameApplication also ignores the topic, and the client ids within one group, transactional id or failed login.
 func sameApplication(c condition.Case) condition.Case {
 	c = sameFamily(c)
 	c.Topic = ""
 	c.IsSummary = false
-	if c.Group != "" || c.Claimed != "" {
+	if c.Group != "" || c.TransactionalID != "" || c.Claimed != "" {
 		c.Client = ""
 	}
 	return c
