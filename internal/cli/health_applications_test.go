@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,7 +153,8 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	needs(t, once.BeginTransaction())
 	needs(t, once.ProduceSync(t.Context(), &kgo.Record{Topic: "quiet"}).FirstErr())
 	needs(t, once.EndTransaction(t.Context(), kgo.TryCommit))
-	a.consume("idle", "quiet", all, kgo.RebalanceTimeout(10*time.Second))
+	var isPaused atomic.Bool
+	a.consume("idle", "quiet", func(*kgo.Record) bool { return !isPaused.Load() }, kgo.RebalanceTimeout(10*time.Second))
 	a.repeat(func(context.Context) { // a TCP health check
 		if conn, err := net.Dial("tcp", secured[0]); err == nil {
 			conn.Close()
@@ -188,6 +190,9 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 		_, out, _ := typed(t, "ottla health"+at)
 		return strings.Contains(out, `Group "poisoned"`) && strings.Contains(out, `Group "blocked"`)
 	})
+	// An old timestamp does not make an idle group stuck. That group has not committed this record when health looks.
+	isPaused.Store(true)
+	needs(t, a.client("late").ProduceSync(t.Context(), &kgo.Record{Topic: "quiet", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	const rest = `[^\n]*\n(  [^\n]*\n)*?  [^\n]*` // of a line, and some lines of the same finding
 	out := awaitResult(t, "health"+at, 0, `^The cluster is healthy, but 7 applications are failing: controller`)
 	for _, finding := range []string{
@@ -211,7 +216,9 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 
 	awaitResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")
 	awaitResult(t, "transactions"+at+" forceTerminateTransaction --transactionalId forgetful", 0, "")
-	awaitResult(t, "health"+at, 0, `^The cluster is healthy, but 5 applications.*NOTE: Client "huge" has failed earlier`)
+	if out := awaitResult(t, "health"+at, 0, `NOTE: Client "huge" has failed earlier`); strings.Contains(out, `Group "blocked"`) {
+		t.Errorf("the advice has not helped:\n%s", out)
+	}
 }
 
 func TestHealthNamesCrashesAndNoRollingRestart(t *testing.T) {

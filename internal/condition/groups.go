@@ -13,6 +13,8 @@ type GroupSurvey struct {
 type GroupProgress struct {
 	ID    string
 	Stuck []StuckPartition `json:",omitempty"`
+	// MayBeBusyFor is the members' max.poll.interval.ms if they have stopped committing for less than that, and otherwise 0.
+	MayBeBusyFor time.Duration `json:",omitempty"`
 
 	// Rebalances counts the rebalances of the last minutes, and Period is the time since the first of them.
 	Rebalances int           `json:",omitempty"`

@@ -100,10 +100,11 @@ const (
 	routineFor, routineGap = 30 * time.Second, 4 * time.Second
 )
 
-// isReported reports whether the row shows more than what a healthy cluster has too.
+// isReported reports whether the row shows more than what a healthy cluster has too. A summary of routine failures never
+// does, because it adds up the single failures of many clients.
 func (r *Refusal) isReported() bool {
 	run := r.Last.Sub(r.First)
-	return !r.IsRoutine || (run >= routineFor && r.Occasions >= int64(run/routineGap))
+	return !r.IsRoutine || (!r.IsSummary && run >= routineFor && r.Occasions >= int64(run/routineGap))
 }
 
 func (r *Refusal) hasExpired(now time.Time) bool {

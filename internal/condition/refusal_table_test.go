@@ -123,3 +123,14 @@ func BenchmarkRefusalsOfManyClients(b *testing.B) {
 		s.Refuse(Refusal{Case: Case{Reason: "MESSAGE_TOO_LARGE", Client: ids[i%len(ids)], User: "User:shop", Address: "10.0.0.1", Topic: "orders"}})
 	}
 }
+
+func TestTheRoutineFailuresOfAFleetDoNotAddUp(t *testing.T) {
+	s, now := setAt()
+	for i := range 600 {
+		s.Refuse(Refusal{Case: Case{Reason: "NOT_LEADER_OR_FOLLOWER", Client: fmt.Sprint(i), IsRoutine: true}})
+		*now = now.Add(100 * time.Millisecond)
+	}
+	if rows := s.Refusals(); rows != nil {
+		t.Errorf("each client has failed once, and the rows are %+v", rows)
+	}
+}

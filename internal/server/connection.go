@@ -61,8 +61,9 @@ type connection struct {
 	closeWhenDone                 bool         // close after the last response has been written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
-	peer                          peerNames // as of the last request
-	causes                        []cause   // see Explain
+	peer                          peerNames          // as of the last request
+	causes                        []cause            // see Explain
+	errorRuns                     map[int16]errorRun // by error code; see keepsGetting
 }
 
 // Opened implements env.Handler. It is called only for outbound connections.

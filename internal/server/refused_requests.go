@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -74,10 +75,34 @@ func (x *call) noteRefusals(resp protocol.Response, codes map[int16]int64) {
 		return
 	}
 	for code := range codes {
-		if w := x.weightOf(code); w != answer {
+		w := x.weightOf(code)
+		if w == fault || (w == routine && x.conn.keepsGetting(code)) {
 			x.noteError(resp, code, w)
 		}
 	}
+}
+
+// errorRun is the times of the first and the last response with one routine error on a connection.
+type errorRun struct{ first, last time.Duration }
+
+// keepsGetting notes a routine error, and reports whether the connection has been getting it for a while. After an
+// election, each of a thousand producers gets NOT_LEADER_OR_FOLLOWER when it next writes. Together they must not look
+// like one client that is stuck.
+func (conn *connection) keepsGetting(code int16) bool {
+	const minRun, maxPause = 2 * time.Second, 15 * time.Second
+	now := conn.server.env.Monotonic()
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	run, exists := conn.errorRuns[code]
+	if !exists || now-run.last > maxPause {
+		run.first = now
+	}
+	run.last = now
+	if conn.errorRuns == nil {
+		conn.errorRuns = map[int16]errorRun{}
+	}
+	conn.errorRuns[code] = run
+	return now-run.first >= minRun
 }
 
 func (x *call) noteError(resp protocol.Response, code int16, w weight) {

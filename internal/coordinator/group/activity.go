@@ -90,9 +90,9 @@ func (s *shard) noteHeartbeat(ctx *rpc.Context, groupID, memberID string, epoch,
 	return err
 }
 
-// summarize describes the recent rebalances of a group from its events. It also returns the time of the first recent
-// start, or 0.
-func summarize(id string, events []event, nowMs int64) (p condition.GroupProgress, firstStartMs int64) {
+// summarize describes the recent rebalances of a group from its events. It also returns the times of the group's recent
+// starts, the oldest first.
+func summarize(id string, events []event, nowMs int64) (p condition.GroupProgress, startsMs []int64) {
 	p.ID = id
 	var longestPollMs int64
 	for _, e := range events {
@@ -113,10 +113,10 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 		}
 		if e.isStart {
 			p.Starts++
-			firstStartMs = cmp.Or(firstStartMs, e.atMs)
+			startsMs = append(startsMs, e.atMs)
 		}
 	}
-	return p, firstStartMs
+	return p, startsMs
 }
 
 // findDropouts looks for connections that have joined as a new member twice. A deployment starts new processes with new

@@ -79,12 +79,22 @@ type Behind struct {
 // Ends has the high watermarks of partitions, by topic and partition.
 type Ends map[string]map[int32]int64
 
-// TopicsRead lists the topics for which the groups of this coordinator have offsets.
-func (s *Service) TopicsRead(done func([]string)) {
-	coordinator.Survey(s.runtime, func(sh *shard) []string { return slices.Collect(maps.Keys(sh.offsets.readersByTopic)) }, func(topics []string) {
+// TopicsRead lists the topics for which a group has offsets, or with an empty id any group of this coordinator.
+func (s *Service) TopicsRead(id string, done func([]string)) {
+	coordinator.Survey(s.runtime, func(sh *shard) []string { return sh.offsets.topicsOf(id) }, func(topics []string) {
 		slices.Sort(topics)
 		done(slices.Compact(topics))
 	})
+}
+
+func (o *offsets) topicsOf(id string) (topics []string) {
+	if id == "" {
+		return slices.Collect(maps.Keys(o.readersByTopic))
+	}
+	for _, t := range cmp.Or(o.committed[id], new(topicOffsets)).topics {
+		topics = append(topics, t.topic)
+	}
+	return topics
 }
 
 // Suspects returns the worst suspects among the selected groups. It calls selected on the shards' queues.
@@ -134,8 +144,8 @@ func (b Behind) lag() int64 { return b.End - b.Offset }
 
 // examine judges one group by its offsets and its events.
 func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (suspect Suspect, isSuspect bool) {
-	var firstStartMs int64
-	suspect.GroupProgress, firstStartMs = summarize(g.groupID(), events, nowMs)
+	var startsMs []int64
+	suspect.GroupProgress, startsMs = summarize(g.groupID(), events, nowMs)
 	// A group that restarts in a loop is empty much of the time, and its offsets have stood still since the first start.
 	isRestarting := suspect.Starts >= minStarts && nowMs-events[len(events)-1].atMs < stillAfterMs
 	offsets := s.offsets.committed[g.groupID()]
@@ -143,16 +153,25 @@ func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (sus
 		return suspect, suspect.Dropouts != nil
 	}
 	sinceMs := max(s.loadedMs, offsets.pace.startMs())
-	if isRestarting {
-		sinceMs = firstStartMs
-	}
 	patienceMs := max(stillAfterMs, 2*offsets.pace.pauseMs())
+	if isRestarting {
+		// A periodic job starts as often, but it leaves no record waiting through several of its runs.
+		sinceMs = startsMs[0]
+		patienceMs = max(patienceMs, nowMs-startsMs[len(startsMs)-minStarts])
+	}
 	suspect.Patience = duration.Millis(patienceMs)
 	suspect.IsMoving = nowMs-offsets.pace.movedMs < patienceMs && !isRestarting
-	// Without a known pace, a member may be busy for its max.poll.interval.ms. One that keeps committing is not busy.
-	isCommitting := nowMs-offsets.lastCommitMs < stillAfterMs/2
-	if offsets.pace.moves < minMoves && !isRestarting && !isCommitting {
-		patienceMs = max(patienceMs, int64(g.longestRebalanceTimeoutMs()))
+	// A member that has stopped committing may be busy with one batch for its max.poll.interval.ms. Until that has passed,
+	// the group is worth a note if it has been faster so far, and nothing if its pace is unknown.
+	maxPollMs, silentMs := int64(0), nowMs-max(offsets.lastCommitMs, sinceMs)
+	if silentMs >= stillAfterMs/2 && !isRestarting {
+		maxPollMs = int64(g.longestRebalanceTimeoutMs())
+	}
+	if silentMs < maxPollMs {
+		suspect.MayBeBusyFor = duration.Millis(maxPollMs)
+	}
+	if offsets.pace.moves < minMoves {
+		patienceMs = max(patienceMs, maxPollMs)
 	}
 	still, moving := partitionsBehind(g, offsets, ends, sinceMs, nowMs)
 	for i := range still {

@@ -47,7 +47,7 @@ func TestAGroupIsJudgedByItsOwnPace(t *testing.T) {
 			s.offsets.putCommitted("g", "t", 0, offset{offset: int64(i), commitTimeMs: nowMs, expireTimeMs: -1})
 		}
 		suspect, _ := s.examine(g, nil, Ends{"t": {0: 100}}, nowMs+c.stillMs)
-		if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue != c.isOverdue {
+		if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue != c.isOverdue || (suspect.MayBeBusyFor > 0) != (c.stillMs < maxPollMs) {
 			t.Errorf("%s: %+v", name, suspect.Behind)
 		}
 	}
@@ -83,6 +83,25 @@ func TestOnlyAMemberThatKeepsRunningDropsOut(t *testing.T) {
 		}
 		if got != c.want || p.Rebalances != 5 {
 			t.Errorf("%s: %+v", name, p)
+		}
+	}
+}
+
+func TestOnlyRestartsWithoutProgressAreOverdue(t *testing.T) {
+	const firstMs, periodMs, lastMs = 1_000_000, 90_000, 1_000_000 + 3*90_000
+	for _, makesProgress := range []bool{false, true} {
+		s := &shard{offsets: newOffsets(), loadedMs: firstMs}
+		var events []event
+		for atMs := int64(firstMs); atMs <= lastMs; atMs += periodMs {
+			events = append(events, event{atMs: atMs, isJoin: true, isStart: true, connection: uint64(atMs)})
+			s.offsets.committed.open("g").pace.restart(atMs)
+			if atMs == firstMs || (makesProgress && atMs < lastMs) {
+				s.offsets.putCommitted("g", "t", 0, offset{offset: atMs, commitTimeMs: atMs + 5000, expireTimeMs: -1})
+			}
+		}
+		suspect, _ := s.examine(&classicGroup{id: "g"}, events, Ends{"t": {0: lastMs}}, lastMs+1000)
+		if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue == makesProgress {
+			t.Errorf("with progress: %v; the partitions are %+v", makesProgress, suspect.Behind)
 		}
 	}
 }

@@ -47,6 +47,11 @@ func groupFinding(g Group) Finding {
 		f.Title = fmt.Sprintf("Group %q waits for an open transaction", g.ID)
 		f.Remedies = []string{"make the producer commit or abort. If it is gone, wait for its transaction.timeout.ms, or abort its records " +
 			"with ottla transactions forceTerminateTransaction --transactionalId ID"}
+	case g.MayBeBusyFor > 0:
+		f.Severity = Note
+		f.Title = fmt.Sprintf("Group %q has stopped committing in %s-%d, for longer than it usually does", g.ID, g.Stuck[0].Topic, g.Stuck[0].Partition)
+		f.Remedies = []string{fmt.Sprintf("its members may work on one batch for %v, by their max.poll.interval.ms. "+
+			"If no batch should take this long, read the consumers' logs: one may hang, or keep failing on the record at that offset", g.MayBeBusyFor)}
 	default:
 		f.Title = fmt.Sprintf("Group %q makes no progress in %s-%d", g.ID, g.Stuck[0].Topic, g.Stuck[0].Partition)
 		f.Remedies = []string{"read the log of the consumer that owns the partition: it may fail on the record at that offset, hang, or have stopped committing. " +

@@ -37,7 +37,7 @@ var ledEnds = defineOnBroker("ends", func(i *Inspector, _ context.Context, topic
 // backlog describes the records from an offset to the high watermark.
 type backlog struct {
 	Place
-	// Oldest and Newest are the ages of the first and the last batch, by their timestamps.
+	// Oldest and Newest say how long ago the first and the last batch were written.
 	Oldest, Newest time.Duration
 	// IsBlocked is set if the first batch is not before the last stable offset, so that read_committed consumers cannot read it.
 	IsBlocked bool
@@ -72,10 +72,12 @@ func readBacklog(log replica.Log, at Place, nowMs int64) (_ backlog, exists bool
 			offset = first.NextOffset()
 			continue
 		}
-		b := backlog{Place: at, Oldest: duration.Millis(nowMs - first.MaxTimestamp()), IsBlocked: offset >= log.LastStableOffset()}
-		b.Newest = b.Oldest
+		// Producers choose the timestamps, and a mirror's or a stream processor's can be hours old. So the timestamps give only
+		// the distance from the first batch to the last, and the log knows when that one has arrived.
+		b := backlog{Place: at, Newest: duration.Millis(nowMs - log.LastAppendMs()), IsBlocked: offset >= log.LastStableOffset()}
+		b.Oldest = b.Newest
 		if last, _, err := readBatch(log, log.HighWatermark()-1, 0); err == nil && last != nil {
-			b.Newest = duration.Millis(nowMs - last.MaxTimestamp())
+			b.Oldest = duration.Millis(nowMs - log.LastAppendMs() + min(max(last.MaxTimestamp()-first.MaxTimestamp(), 0), nowMs))
 		}
 		return b, true
 	}

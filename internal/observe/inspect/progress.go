@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -51,7 +53,7 @@ func (i *Inspector) progress(ctx context.Context, of ProgressOf) (survey conditi
 	if of.ID != "" && !mayDescribe(of.ID) {
 		return survey, nil
 	}
-	topics, err := Await(ctx, i.n.Groups().TopicsRead)
+	topics, err := Await(ctx, func(done func([]string)) { i.n.Groups().TopicsRead(of.ID, done) })
 	if err != nil {
 		return survey, err
 	}
@@ -103,17 +105,25 @@ func placeOf(b group.Behind) Place {
 	return Place{replica.TopicPartition{Topic: b.Topic, Partition: b.Partition}, b.Offset}
 }
 
-// endsOf asks all brokers for the high watermarks of topics, and also returns the brokers that lead any partition of
-// them. It notes in the survey which brokers have not responded.
+// leadersOf returns the brokers that lead a partition of one of the topics.
+func (i *Inspector) leadersOf(topics []string) []int32 {
+	leaders, img := map[int32]bool{}, i.n.Image()
+	for _, name := range topics {
+		for _, p := range cmp.Or(img.Topics.ByName(name), new(image.Topic)).Partitions {
+			if p.HasLeader() {
+				leaders[p.Leader] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(leaders))
+}
+
+// endsOf asks the leaders for the high watermarks of topics, and also returns those leaders that have responded. It notes
+// the others in the survey.
 func (i *Inspector) endsOf(ctx context.Context, topics []string, silent []int32, survey *condition.GroupSurvey) (_ group.Ends, leaders []int32) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout/2)
 	defer cancel()
-	var brokers []int32
-	for b := range i.n.Image().Cluster.Brokers() {
-		if !b.Fenced && len(topics) > 0 && !slices.Contains(silent, b.ID) {
-			brokers = append(brokers, b.ID)
-		}
-	}
+	brokers := slices.DeleteFunc(i.leadersOf(topics), func(id int32) bool { return slices.Contains(silent, id) })
 	all := group.Ends{}
 	for _, reply := range ledEnds.AskAll(ctx, i, brokers, topics) {
 		noteGap(survey, reply.Node, reply.Err)
