@@ -66,10 +66,12 @@ func TestANoisyClientKeepsNobodyOut(t *testing.T) {
 	victim := Case{Reason: "TOPIC_AUTHORIZATION_FAILED", Client: "shop", User: "User:a", Address: "10.0.0.1", Topic: "orders"}
 	for name, noise := range map[string]func(c *Case, i int){
 		"client ids at another address": func(c *Case, i int) { c.Client, c.Address = fmt.Sprint(i), "10.0.0.2" },
-		"client ids of another user":    func(c *Case, i int) { c.Client, c.User, c.Topic = fmt.Sprint(i), "User:b", fmt.Sprint(i) },
-		"topics of another client":      func(c *Case, i int) { c.Client, c.Topic = "noisy", fmt.Sprint(i) },
+		"client ids of another user": func(c *Case, i int) {
+			*c = Case{Reason: c.Reason, Address: c.Address, Client: fmt.Sprint(i), User: "User:b", Topic: fmt.Sprint(i)}
+		},
+		"topics of another client": func(c *Case, i int) { c.Client, c.Topic = "noisy", fmt.Sprint(i) },
 		"reasons at another address": func(c *Case, i int) {
-			c.Reason, c.Client, c.Address = Reason(fmt.Sprint(i%150)), fmt.Sprint(i), "10.0.0.2"
+			*c = Case{Reason: Reason(fmt.Sprint(i % 150)), Client: fmt.Sprint(i), Address: "10.0.0.2"}
 		},
 		"invented users at many addresses": func(c *Case, i int) { *c = Case{Reason: FailedLogin, Claimed: fmt.Sprint(i), Address: fmt.Sprint(i)} },
 	} {

@@ -33,6 +33,7 @@ type anyGroup interface {
 	isEmpty() bool
 	subscribedTo(topic string) bool
 	longestRebalanceTimeoutMs() int32
+	lastChangeMs() int64 // when the group's members or its state last changed
 }
 
 // protocolGroup is the implementation of a group in the package of its protocol: a *consumer.Group,
@@ -79,6 +80,9 @@ func (g *serverAssignedGroup) subscribedTo(topic string) bool { return g.Subscri
 
 func (g *serverAssignedGroup) longestRebalanceTimeoutMs() int32 { return g.LongestRebalanceTimeoutMs() }
 func (g *classicGroup) longestRebalanceTimeoutMs() int32        { return g.rebalanceTimeoutMs() }
+
+func (g *serverAssignedGroup) lastChangeMs() int64 { return g.changedMs }
+func (g *classicGroup) lastChangeMs() int64        { return g.stateTimeMs }
 
 func (s *shard) newServerAssignedGroup(id string, kind groupType) *serverAssignedGroup {
 	g := &serverAssignedGroup{id: id, kind: kind}

@@ -18,6 +18,9 @@ const (
 	// stillAfterMs is how long an offset must at least have stood still. It is longer than the default session of a
 	// member that has died.
 	stillAfterMs = 60_000
+	// handoverMs is how much longer it may stand still if the group has just rebalanced. After a restart of Kafka Streams,
+	// the old member's session lasts for 45 s, and the new member first commits 30 s later.
+	handoverMs = 120_000
 	// maxPauseMs bounds the pause between two moves that a pace remembers. A longer one is taken for idleness.
 	maxPauseMs = 30 * 60_000
 	// minMoves is how many moves make a pace known, and minStarts how many starts make a loop of restarts.
@@ -172,6 +175,9 @@ func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (sus
 	}
 	if offsets.pace.moves < minMoves {
 		patienceMs = max(patienceMs, maxPollMs)
+	}
+	if nowMs-g.lastChangeMs() < stillAfterMs && !isRestarting {
+		patienceMs += handoverMs
 	}
 	still, moving := partitionsBehind(g, offsets, ends, sinceMs, nowMs)
 	for i := range still {

@@ -88,7 +88,8 @@ func TestOnlyAMemberThatKeepsRunningDropsOut(t *testing.T) {
 }
 
 func TestOnlyRestartsWithoutProgressAreOverdue(t *testing.T) {
-	const firstMs, periodMs, lastMs = 1_000_000, 90_000, 1_000_000 + 3*90_000
+	const firstMs, periodMs = 1_000_000, 90_000
+	const lastMs = firstMs + 3*periodMs
 	for _, makesProgress := range []bool{false, true} {
 		s := &shard{offsets: newOffsets(), loadedMs: firstMs}
 		var events []event
@@ -102,6 +103,23 @@ func TestOnlyRestartsWithoutProgressAreOverdue(t *testing.T) {
 		suspect, _ := s.examine(&classicGroup{id: "g"}, events, Ends{"t": {0: lastMs}}, lastMs+1000)
 		if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue == makesProgress {
 			t.Errorf("with progress: %v; the partitions are %+v", makesProgress, suspect.Behind)
+		}
+	}
+}
+
+func TestANewOwnerGetsTimeForItsFirstCommit(t *testing.T) {
+	const stoppedMs = 1_000_000
+	s := &shard{offsets: newOffsets()}
+	for i := range int64(3) {
+		s.offsets.putCommitted("g", "t", 0, offset{offset: i, commitTimeMs: stoppedMs - 30_000*(2-i), expireTimeMs: -1})
+	}
+	for _, c := range []struct {
+		rebalancedMs, nowMs int64
+		isOverdue           bool
+	}{{45_000, 75_000, false}, {45_000, 110_000, true}, {190_000, 200_000, true}} {
+		g := &classicGroup{id: "g", state: stable, stateTimeMs: stoppedMs + c.rebalancedMs, subscribedTopics: map[string]struct{}{"t": {}}}
+		if suspect, _ := s.examine(g, nil, Ends{"t": {0: 100}}, stoppedMs+c.nowMs); suspect.Behind[0].IsOverdue != c.isOverdue {
+			t.Errorf("%+v: %+v", c, suspect.Behind)
 		}
 	}
 }
