@@ -86,6 +86,8 @@ func (x *call) isFromNode() bool {
 	switch x.api.key {
 	case protocol.KeyFetch:
 		return x.isPush || x.fetchTimes == &x.conn.server.followerFetches || x.conn.listener.kind == OnController
+	case protocol.KeyCreateTopics: // a broker creates the internal topics
+		return x.conn.listener.kind == OnController
 	case protocol.KeyAddPartitionsToTxn:
 		return x.ctx.APIVersion >= 4
 	case protocol.KeyFetchSnapshot, protocol.KeyControllerRegistration, protocol.KeyAssignReplicasToDirs, protocol.KeyUpdateRaftVoter:
