@@ -179,7 +179,13 @@ func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (sus
 	if nowMs-g.lastChangeMs() < stillAfterMs && !isRestarting {
 		patienceMs += handoverMs
 	}
-	still, moving := partitionsBehind(g, offsets, ends, sinceMs, nowMs)
+	isRead := func(t *partitionOffsets) bool { return g.subscribedTo(t.topic) }
+	if isRestarting { // such a group has no subscription much of the time, but its latest commits show what it reads
+		isRead = func(t *partitionOffsets) bool {
+			return slices.ContainsFunc(t.entries, func(e offsetEntry) bool { return offsets.lastCommitMs-e.commitTimeMs <= recentMs })
+		}
+	}
+	still, moving := partitionsBehind(offsets, isRead, ends, sinceMs, nowMs)
 	for i := range still {
 		still[i].IsOverdue = still[i].Still >= duration.Millis(patienceMs)
 	}
@@ -187,11 +193,11 @@ func (s *shard) examine(g anyGroup, events []event, ends Ends, nowMs int64) (sus
 	return suspect, suspect.Dropouts != nil || still != nil
 }
 
-// partitionsBehind returns the subscribed partitions with the most lag, apart for those whose offset stands still and
-// for the others. No offset counts as still for longer than since sinceMs.
-func partitionsBehind(g anyGroup, offsets *topicOffsets, ends Ends, sinceMs, nowMs int64) (still, moving []Behind) {
+// partitionsBehind returns two lists of the partitions with the most lag, in the topics that the group reads: those whose
+// offset stands still, and the others. The time before sinceMs does not count as standing still.
+func partitionsBehind(offsets *topicOffsets, isRead func(*partitionOffsets) bool, ends Ends, sinceMs, nowMs int64) (still, moving []Behind) {
 	for _, t := range offsets.topics {
-		if !g.isEmpty() && !g.subscribedTo(t.topic) {
+		if !isRead(t) {
 			continue
 		}
 		endsOfTopic := ends[t.topic]

@@ -92,6 +92,7 @@ func TestOnlyRestartsWithoutProgressAreOverdue(t *testing.T) {
 	const lastMs = firstMs + 3*periodMs
 	for _, makesProgress := range []bool{false, true} {
 		s := &shard{offsets: newOffsets(), loadedMs: firstMs}
+		s.offsets.putCommitted("g", "abandoned", 0, offset{commitTimeMs: 1, expireTimeMs: -1})
 		var events []event
 		for atMs := int64(firstMs); atMs <= lastMs; atMs += periodMs {
 			events = append(events, event{atMs: atMs, isJoin: true, isStart: true, connection: uint64(atMs)})
@@ -100,9 +101,11 @@ func TestOnlyRestartsWithoutProgressAreOverdue(t *testing.T) {
 				s.offsets.putCommitted("g", "t", 0, offset{offset: atMs, commitTimeMs: atMs + 5000, expireTimeMs: -1})
 			}
 		}
-		suspect, _ := s.examine(&classicGroup{id: "g"}, events, Ends{"t": {0: lastMs}}, lastMs+1000)
-		if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue == makesProgress {
-			t.Errorf("with progress: %v; the partitions are %+v", makesProgress, suspect.Behind)
+		for _, state := range []groupState{empty, preparingRebalance} {
+			suspect, _ := s.examine(&classicGroup{id: "g", state: state}, events, Ends{"t": {0: lastMs}, "abandoned": {0: 9}}, lastMs+1000)
+			if len(suspect.Behind) != 1 || suspect.Behind[0].IsOverdue == makesProgress {
+				t.Errorf("with progress: %v, in the state %v; the partitions are %+v", makesProgress, state, suspect.Behind)
+			}
 		}
 	}
 }
