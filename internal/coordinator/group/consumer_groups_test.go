@@ -125,3 +125,37 @@ func TestCompactedConsumerGroupLoads(t *testing.T) {
 		}
 	}
 }
+
+func TestClassicMembersOfAConsumerGroupNeedACommonProtocol(t *testing.T) {
+	w := newWorld()
+	join := func(id string, want error, protocols ...string) string {
+		t.Helper()
+		req := &protocol.JoinGroupRequest{GroupId: "g", MemberId: id, ProtocolType: "consumer", SessionTimeoutMs: 60_000, RebalanceTimeoutMs: 60_000}
+		for _, name := range protocols {
+			req.Protocols = append(req.Protocols, protocol.JoinGroupRequestProtocol{Name: name, Metadata: subscription("t")})
+		}
+		resp := &protocol.JoinGroupResponse{ErrorCode: -1}
+		w.svc.JoinGroup(&rpc.Context{APIVersion: 3}, req, func(r *protocol.JoinGroupResponse) { resp = r })
+		w.clock.settle()
+		if resp.ErrorCode != kerr.Code(want) {
+			t.Fatalf("a member that offers %v got %v, want %v", protocols, kerr.FromCode(resp.ErrorCode), want)
+		}
+		return resp.MemberId
+	}
+	leave := func(id string) { w.beat(consumerBeat{MemberId: id, MemberEpoch: -1}) }
+	w.beat(consumerBeat{MemberId: "a"})
+	w.beat(consumerBeat{MemberId: "b"})
+	first := join("", nil, "range", "range", "sticky")
+	second := join("", nil, "range")
+	join("", kerr.InconsistentGroupProtocol, "sticky")
+	w.restart()
+	join("", kerr.InconsistentGroupProtocol, "sticky")
+	leave(second)
+	join(first, nil, "sticky")
+	join("", kerr.InconsistentGroupProtocol, "range")
+	join("", nil, "sticky")
+	leave("a")
+	w.expectState(t, "g consumer")
+	leave("b")
+	w.expectState(t, "g classic")
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -221,5 +222,36 @@ func TestHashFollowsTheSubscriptions(t *testing.T) {
 			}
 		}, func(err error) { t.Fatal(err) })
 		w.clock.settle()
+	}
+}
+
+// silentShareHost has a share coordinator that never responds.
+type silentShareHost struct{ testHost }
+
+func (silentShareHost) RunStateOp(share.Op, share.Key, share.State, func(share.State, error)) {}
+
+func TestShareHeartbeatsStayCheapWhilePartitionsAreInitialized(t *testing.T) {
+	w := newWorld()
+	w.svc = NewService(w.clock, testConfig(), Deps{Topics: w.topics, Logs: w.logs, Host: silentShareHost{testHost{w: w}}})
+	w.svc.OnElection(PartitionFor("g", 2), w.epoch)
+	w.clock.settle()
+	epoch := int32(membership.JoinEpoch)
+	beat := func(topics ...string) {
+		req := &protocol.ShareGroupHeartbeatRequest{GroupId: "g", MemberId: "a", MemberEpoch: epoch, SubscribedTopicNames: topics}
+		w.svc.ShareGroupHeartbeat(&rpc.Context{}, req, func(r *protocol.ShareGroupHeartbeatResponse) { epoch = r.MemberEpoch })
+		w.clock.advance(2 * time.Second)
+	}
+	beat("t", "late")
+	beat()
+	w.topicLookups.Store(0)
+	beat()
+	if got := w.topicLookups.Load(); got != 0 {
+		t.Errorf("a heartbeat that changes nothing looked up %d topics", got)
+	}
+	before := epoch
+	w.topics["late"] = Topic{Name: "late", ID: uuid.UUID{9}, Partitions: 1}
+	beat()
+	if epoch != before+1 {
+		t.Errorf("a new topic took the epoch from %d to %d", before, epoch)
 	}
 }

@@ -35,6 +35,26 @@ func isClassic(meta *metadata) bool {
 	return meta.ClassicMemberMetadata != nil && len(meta.ClassicMemberMetadata.SupportedProtocols) > 0
 }
 
+// classicCensus sums up the classic members, so that a join or a leave need not visit them.
+type classicCensus struct {
+	members   int
+	protocols membership.Counts // how many of them offer each protocol
+}
+
+func (c *classicCensus) count(meta *metadata, n int) {
+	if !isClassic(meta) {
+		return
+	}
+	offered := coordinator.ListField(meta.ClassicMemberMetadata.SupportedProtocols, func(p ClassicProtocol) string { return p.Name })
+	c.members += n
+	c.protocols.Add(n, membership.SortedNames(offered)...) // a member may repeat a name
+}
+
+// allOfferOneOf reports whether one of the protocols is supported by all classic members.
+func (c *classicCensus) allOfferOneOf(protocols []ClassicProtocol) bool {
+	return slices.ContainsFunc(protocols, func(p ClassicProtocol) bool { return c.protocols[p.Name] == c.members })
+}
+
 // allows reports whether the migration policy allows "upgrade" or "downgrade".
 func (g *Group) allows(direction string) bool {
 	policy := strings.ToLower(g.Cluster.Setting("", membership.Setting{Broker: "group.consumer.migration.policy"}))
@@ -128,10 +148,14 @@ func (g *Group) Upgrade(generation int32, members []ClassicMember, joining int) 
 
 // mayDowngrade reports whether the group is to become classic once the given members have left.
 func (g *Group) mayDowngrade(leaving []*member) bool {
-	for _, m := range g.Members {
-		if !isClassic(&m.Meta) && !slices.Contains(leaving, m) {
-			return false
+	others := len(g.Members) - g.classic.members
+	for _, m := range leaving {
+		if !isClassic(&m.Meta) {
+			others--
 		}
+	}
+	if others > 0 {
+		return false
 	}
 	n := int64(len(g.Members) - len(leaving))
 	return n > 0 && n <= g.Number(membership.Setting{Broker: "group.max.size"}) && g.allows("downgrade")
@@ -166,27 +190,10 @@ func (g *Group) AcceptsClassic(c ClassicMember, protocolType string) error {
 	if err := g.CheckSize(membership.Heartbeat{MemberID: c.ID, InstanceID: c.InstanceID}); err != nil {
 		return err
 	}
-	if protocolType != kind.Name || !g.allOfferOneOf(c.Protocols) {
+	if protocolType != kind.Name || !g.classic.allOfferOneOf(c.Protocols) {
 		return kerr.InconsistentGroupProtocol
 	}
 	return nil
-}
-
-// allOfferOneOf reports whether one of the protocols is supported by all classic members.
-func (g *Group) allOfferOneOf(protocols []ClassicProtocol) bool {
-	supporters, members := map[string]int{}, 0
-	for _, m := range g.Members {
-		if !isClassic(&m.Meta) {
-			continue
-		}
-		for _, p := range m.Meta.ClassicMemberMetadata.SupportedProtocols {
-			if supporters[p.Name] == members { // all before this member support it, and this is no repeat
-				supporters[p.Name]++
-			}
-		}
-		members++
-	}
-	return slices.ContainsFunc(protocols, func(p ClassicProtocol) bool { return supporters[p.Name] == members })
 }
 
 // JoinClassic is JoinGroup; newID says that the coordinator has just made up c.ID. The member epoch

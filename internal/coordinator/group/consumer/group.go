@@ -34,6 +34,7 @@ var kind = membership.Kind{
 type Group struct {
 	membership.Group[metadata]
 	subscriptions
+	classic   classicCensus
 	downgrade Downgrader
 
 	topicsVersion int64         // at which the hash and the regular expressions were last checked
@@ -47,7 +48,7 @@ type Group struct {
 
 // New makes an empty group that is not in the log yet.
 func New(id string, sh *coordinator.Shard, c membership.Cluster, downgrade Downgrader) *Group {
-	g := &Group{downgrade: downgrade}
+	g := &Group{downgrade: downgrade, classic: classicCensus{protocols: membership.Counts{}}}
 	g.subscriptions = subscriptions{membership.Counts{}, membership.Counts{}, membership.Counts{}, map[string]*resolution{}}
 	g.Group = membership.NewGroup(id, &kind, g, sh, c)
 	return g

@@ -42,10 +42,12 @@ func (g *Group) Replay(recordType int16, name string, value []byte) error {
 func (g *Group) replayMember(id string, v *metadata) {
 	if old := g.Members[id]; old != nil {
 		g.count(&old.Meta, -1)
+		g.classic.count(&old.Meta, -1)
 	}
 	if v != nil {
 		slices.Sort(v.SubscribedTopicNames)
 		g.count(v, 1)
+		g.classic.count(v, 1)
 	}
 	g.ReplayMember(id, v)
 }

@@ -40,6 +40,9 @@ type Group struct {
 	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
 	settled       bool
 	topicsVersion int64
+	// isEpochChecked says that the group epoch was compared with the topics and the targets since they last changed. It
+	// spares the heartbeats that comparison while the share coordinator initializes partitions, which can take long.
+	isEpochChecked bool
 }
 
 // New makes an empty group that is not in the log yet.
@@ -97,9 +100,10 @@ func (g *Group) update(old *member, client membership.Client, req *request) erro
 	}
 	records, changed := g.MemberUpdate(old, req.MemberId, &meta)
 	if version := g.Cluster.TopicsVersion(); version != g.topicsVersion {
-		g.topicsVersion, g.settled = version, false
+		g.topicsVersion = version
+		g.unsettle()
 	}
-	if !changed && g.settled {
+	if !changed && (g.settled || g.isEpochChecked) {
 		return nil
 	}
 	topics := membership.SortedNames(append(g.topicsWithout(old), meta.SubscribedTopicNames...))
@@ -107,8 +111,13 @@ func (g *Group) update(old *member, client membership.Client, req *request) erro
 		g.TargetEpoch == g.Epoch && !g.allAssigned(topics) {
 		records = append(records, g.nextEpochRecord(topics))
 	}
-	return g.Apply(records...)
+	err := g.Apply(records...)
+	g.isEpochChecked = err == nil
+	return err
 }
+
+// unsettle has the next heartbeat check the epoch and the partitions' state.
+func (g *Group) unsettle() { g.settled, g.isEpochChecked = false, false }
 
 func (g *Group) hash(topics []string) int64 {
 	return membership.TopicsHash(g.Cluster, slices.Values(topics))

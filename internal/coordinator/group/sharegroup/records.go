@@ -44,7 +44,9 @@ func (g *Group) replayMember(id string, meta *metadata) {
 
 // Replay applies a record. id is the member id in its key.
 func (g *Group) Replay(recordType int16, id string, value []byte) error {
-	g.settled = g.settled && recordType == recordtype.ShareCurrentAssignment
+	if recordType != recordtype.ShareCurrentAssignment {
+		g.unsettle()
+	}
 	switch recordType {
 	case recordtype.ShareGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })

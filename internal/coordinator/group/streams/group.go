@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -40,6 +39,8 @@ type Group struct {
 	stored   protocol.StreamsGroupMetadataValue // the record of the group epoch
 	topology *topology
 
+	withEndpoint map[string]bool // the ids of the members that serve interactive queries
+
 	// The rest is not in the log.
 	layout        *layout           // nil before the first heartbeat
 	readers       map[string]string // the index of readerOf; nil until that is called
@@ -56,7 +57,7 @@ type taskProgress struct{ offsets, endOffsets []taskOffset }
 
 // New makes an empty group that is not in the log yet.
 func New(id string, sh *coordinator.Shard, c membership.Cluster) *Group {
-	g := &Group{progress: map[string]taskProgress{}}
+	g := &Group{withEndpoint: map[string]bool{}, progress: map[string]taskProgress{}}
 	g.stored.SetDefaults()
 	g.Group = membership.NewGroup(id, &kind, g, sh, c)
 	return g
@@ -104,7 +105,6 @@ func (g *Group) Remove(members ...*member) error {
 	if err := g.RemoveWith(members, g.nextEpochRecord(g.stored)); err != nil {
 		return err
 	}
-	maps.DeleteFunc(g.progress, func(id string, _ taskProgress) bool { return g.Members[id] == nil })
 	if g.IsEmpty() {
 		g.shutdownBy = ""
 	}

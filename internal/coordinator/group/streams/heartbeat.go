@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -279,14 +280,13 @@ func (g *Group) statuses(m *member, version int16) []status {
 // endpoints tells interactive queries which member has which partitions.
 func (g *Group) endpoints() []protocol.StreamsGroupHeartbeatResponseEndpointToPartitions {
 	all := []protocol.StreamsGroupHeartbeatResponseEndpointToPartitions{}
-	for _, m := range g.Sorted() {
-		if e := m.Meta.UserEndpoint; e != nil {
-			active, standby, warmup := byRole(m.Assigned, g.inputPartitions)
-			all = append(all, protocol.StreamsGroupHeartbeatResponseEndpointToPartitions{
-				UserEndpoint:     protocol.StreamsGroupHeartbeatResponseEndpoint{Host: e.Host, Port: e.Port},
-				ActivePartitions: slices.Concat(active...), StandbyPartitions: slices.Concat(append(standby, warmup...)...),
-			})
-		}
+	for _, id := range slices.Sorted(maps.Keys(g.withEndpoint)) {
+		m := g.Members[id]
+		active, standby, warmup := byRole(m.Assigned, g.inputPartitions)
+		all = append(all, protocol.StreamsGroupHeartbeatResponseEndpointToPartitions{
+			UserEndpoint:     protocol.StreamsGroupHeartbeatResponseEndpoint{Host: m.Meta.UserEndpoint.Host, Port: m.Meta.UserEndpoint.Port},
+			ActivePartitions: slices.Concat(active...), StandbyPartitions: slices.Concat(append(standby, warmup...)...),
+		})
 	}
 	return all
 }

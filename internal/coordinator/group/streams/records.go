@@ -34,7 +34,7 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	case recordtype.StreamsGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupMetadataValue) { g.stored, g.Epoch, g.Hash = *v, v.Epoch, v.MetadataHash })
 	case recordtype.StreamsMember:
-		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
+		return coordinator.ReplayValue(value, func(v *metadata) { g.replayMember(id, v) })
 	case recordtype.StreamsTargetMetadata:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
@@ -60,6 +60,17 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 		})
 	}
 	return nil
+}
+
+func (g *Group) replayMember(id string, meta *metadata) {
+	delete(g.withEndpoint, id)
+	switch {
+	case meta == nil:
+		delete(g.progress, id)
+	case meta.UserEndpoint != nil:
+		g.withEndpoint[id] = true
+	}
+	g.ReplayMember(id, meta)
 }
 
 // stateOffset is how much the numbers of member states exceed those of consumer groups.
