@@ -2,8 +2,10 @@ package console
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +24,7 @@ type applications struct {
 	at      time.Time
 	clients map[int32]*condition.Clients
 	groups  []diagnosis.Group
+	gaps    []string // what the survey could not check
 }
 
 // applicationsCache keeps the latest survey of each user.
@@ -53,6 +56,9 @@ func (r *request) surveyApplications() *applications {
 		nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(r.cluster.nodes)), hasNoStatus)
 		for _, reply := range inspect.Clients.AskAll(ctx, r.node, nodes, struct{}{}) {
 			a.clients[reply.Node] = reply.Value
+			if reply.Err != nil {
+				a.gaps = append(a.gaps, fmt.Sprintf("The failing clients of node %d were not checked: %v.", reply.Node, reply.Err))
+			}
 		}
 	}
 	of := inspect.ProgressOf{Viewer: r.viewer}
@@ -65,7 +71,19 @@ func (r *request) surveyApplications() *applications {
 		for _, g := range reply.Value.Groups {
 			a.groups = append(a.groups, diagnosis.Group{GroupProgress: g})
 		}
+		a.gaps = append(a.gaps, progressGaps(reply)...)
 	}
 	a.at = time.Now()
 	return a
+}
+
+// progressGaps says which groups of a coordinator a survey has left out.
+func progressGaps(reply inspect.Reply[condition.GroupSurvey]) []string {
+	switch {
+	case reply.Err != nil:
+		return []string{fmt.Sprintf("The groups of broker %d were not checked: %v.", reply.Node, reply.Err)}
+	case reply.Value.Gaps != nil:
+		return []string{fmt.Sprintf("Not checked among the groups of broker %d: %s.", reply.Node, strings.Join(reply.Value.Gaps, "; "))}
+	}
+	return nil
 }

@@ -50,7 +50,8 @@ func (r *request) overview() page {
 	if len(o.Problems) == 0 {
 		o.Summary = fmt.Sprintf("Healthy: %d of %s, %d of %s, every partition in sync.", s.votersUp(), plural(len(s.Voters), "voter"), o.Up, plural(o.Brokers, "broker"))
 	}
-	return page{Title: "Overview", template: "overview", data: o, Command: r.command("metadata-quorum", "describe", "--status")}
+	command := r.command("metadata-quorum", "describe", "--status")
+	return page{Title: "Overview", template: "overview", data: o, Gaps: r.applications().gaps, Command: command}
 }
 
 func newChart(name string, samples []trafficSample, format func(int64) string, value func(trafficSample) int64) chart {

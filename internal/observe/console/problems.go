@@ -100,5 +100,6 @@ func sentence(s string) string {
 }
 
 func (r *request) problemsPage() page {
-	return page{Title: "Problems", template: "problems", data: r.problems(true /* withHistory */), Command: r.command("health")}
+	problems := r.problems(true /* withHistory */)
+	return page{Title: "Problems", template: "problems", data: problems, Gaps: r.applications().gaps, Command: r.command("health")}
 }

@@ -73,8 +73,9 @@ func (r *request) frame(p page) response {
 	if r.wantsJSON() {
 		body, err := json.Marshal(struct {
 			provenance
+			Gaps []string `json:",omitempty"`
 			Data any
-		}{from, p.data})
+		}{from, p.Gaps, p.data})
 		if err != nil {
 			return internalError(err.Error())
 		}
