@@ -1,6 +1,7 @@
 package real
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -36,7 +38,7 @@ func sayHello(addr string) {
 }
 
 func TestFewHandshakesComputeAtOnce(t *testing.T) {
-	limit := cap(newHandshakeSlots())
+	limit := newHandshakeTurns().free
 	var computing, served atomic.Int32
 	addr := listenTLS(t, func() {
 		defer computing.Add(-1)
@@ -61,7 +63,7 @@ func TestFewHandshakesComputeAtOnce(t *testing.T) {
 func TestStalledHandshakesHoldUpNoOther(t *testing.T) {
 	var served atomic.Int32
 	addr := listenTLS(t, func() { served.Add(1) })
-	for range cap(newHandshakeSlots()) + 5 {
+	for range newHandshakeTurns().free + 5 {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
@@ -76,4 +78,39 @@ func TestStalledHandshakesHoldUpNoOther(t *testing.T) {
 	if got := served.Load(); got != 2 {
 		t.Errorf("%d of 2 clients had their turn", got)
 	}
+}
+
+// Each signature takes 10 ms, and clients give up after a second. Five times as many arrive as the listener can serve.
+func TestAnOverloadedListenerStillConnectsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns := &handshakeTurns{free: 1}
+		var connected atomic.Int32
+		var clients sync.WaitGroup
+		for range 5000 {
+			clients.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				turn := &handshakeTurn{turns: turns, canceled: ctx.Done()}
+				if turn.begin() != nil {
+					return
+				}
+				time.Sleep(10 * time.Millisecond)
+				turn.finish()
+				time.Sleep(20 * time.Millisecond) // until the client's Finished arrives
+				began := time.Now()
+				if turn.begin() == nil && ctx.Err() == nil && time.Since(began) == 0 {
+					connected.Add(1)
+				}
+				turn.end()
+			})
+			time.Sleep(2 * time.Millisecond)
+		}
+		clients.Wait()
+		if got := connected.Load(); got < 500 {
+			t.Errorf("%d clients connected in the time of 1,000 signatures, want at least half as many", got)
+		}
+		if turns.free != 1 || turns.waiting.Len() != 0 {
+			t.Errorf("%d turns are free, and %d handshakes wait", turns.free, turns.waiting.Len())
+		}
+	})
 }

@@ -60,7 +60,7 @@ func (l *listener) Close() error {
 }
 
 func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
-	backoff, handshakes := time.Millisecond, newHandshakeSlots()
+	backoff, handshakes := time.Millisecond, newHandshakeTurns()
 	for {
 		c, err := l.l.Accept()
 		if errors.Is(err, net.ErrClosed) {

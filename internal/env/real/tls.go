@@ -10,10 +10,8 @@ import (
 	"io"
 	"net"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,38 +25,9 @@ const maxHandshakeBytes = 48 << 10
 
 var errLongHandshake = errors.New("the client sent more than 48 KiB; shorten its certificate chain")
 
-// newHandshakeSlots bounds the handshakes that compute at once on a listener. Thousands that were all runnable
-// would make every other goroutine, such as the quorum's, wait a second for a core.
-func newHandshakeSlots() slots { return make(slots, max(runtime.GOMAXPROCS(0)-1, 1)) }
-
-// handshakeTurn is a handshake's use of those slots. It has one from the arrival of a message until it next
-// uses the socket, and so never while it waits for its client.
-type handshakeTurn struct {
-	slots    slots
-	canceled <-chan struct{}
-	isHeld   atomic.Bool
-}
-
-func (t *handshakeTurn) begin() error {
-	if t.isHeld.Load() {
-		return nil
-	}
-	if !t.slots.takeUnless(t.canceled) {
-		return net.ErrClosed
-	}
-	t.isHeld.Store(true)
-	return nil
-}
-
-func (t *handshakeTurn) end() {
-	if t.isHeld.Swap(false) {
-		t.slots.release()
-	}
-}
-
 // handshake completes TLS on an accepted connection, as soon as its listener is serving. It returns
 // false on failure.
-func (k *conn) handshake(timeout time.Duration, computing slots) bool {
+func (k *conn) handshake(timeout time.Duration, turns *handshakeTurns) bool {
 	c, ok := k.socket.(*tls.Conn)
 	if !ok {
 		return true
@@ -70,7 +39,7 @@ func (k *conn) handshake(timeout time.Duration, computing slots) bool {
 	defer cancel()
 	socket := c.NetConn().(*batchingConn)
 	socket.inHandshake = true
-	socket.turn.slots, socket.turn.canceled = computing, ctx.Done()
+	socket.turn.turns, socket.turn.canceled = turns, ctx.Done()
 	done := make(chan error)
 	// The handshake needs a deep stack. It runs on a temporary goroutine, so that the stack of the
 	// connection's long-lived goroutine stays small.
@@ -186,7 +155,7 @@ func (c *batchingConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.collected == nil {
-		c.turn.end()
+		c.turn.finish()
 		return c.Conn.Write(p)
 	}
 	c.collected.B = append(c.collected.B, p...)
