@@ -48,6 +48,7 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		// partition.
 		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1
 	}
+	c.wantsMetadataOffset = f.ReplicaID >= 0 && req.AsksForMetadataOffset()
 	if f.ReplicaID >= 0 && len(req.UnknownTags) > 0 {
 		b.replicas.FollowerOutOfSpace(f.ReplicaID, req.OutOfSpace())
 	}
@@ -97,6 +98,8 @@ type fetchCall struct {
 	offersStream bool
 	// wantsNotices marks an Ottla broker. No other peer gets compaction notices, or the starts of leader epochs.
 	wantsNotices bool
+	// wantsMetadataOffset marks the probe of a leader whose metadata is late; see package replaced.
+	wantsMetadataOffset bool
 
 	positions     map[partitionKey]int // scratch space for dropRepeated
 	forgotten     []replica.ForgottenPart
@@ -271,6 +274,9 @@ func (c *fetchCall) onRead(f *replica.Fetch) {
 // lists no partitions, except for the failures of rejectAll before v13.
 func (c *fetchCall) reply(err error, sessionID int32) {
 	c.buildReply(err, sessionID)
+	if c.wantsMetadataOffset {
+		c.resp.SetMetadataOffset(c.b.Image().Provenance.Offset)
+	}
 	if c.offersStream && err == nil && sessionID != noFetchSession {
 		c.resp.SetCanStream()
 	}
@@ -292,6 +298,7 @@ func (c *fetchCall) onSent() {
 	oversized := max(cap(c.fetch.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
 	c.fetch.Release()
 	c.fetch, c.ctx, c.respond, c.offersStream = nil, nil, nil, false
+	c.wantsMetadataOffset = false
 	clear(c.recordRegions)
 	if !oversized {
 		c.b = nil

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -203,4 +204,45 @@ func TestLateMetadataOpensFewConnections(t *testing.T) {
 	q.awaitReplacement()
 	q.RunFor(600 * time.Millisecond) // one check probes all peers, and the next has all their responses
 	q.expect("after its replacement", services{})
+}
+
+// The peers that a broker probes first know nothing of an election in a partition that they do not have.
+func TestAnOutdatedLeaderFindsASingleElectionAtAnyPeer(t *testing.T) {
+	q := newQuietCluster(t, Layout{Controllers: 1, Brokers: 12})
+	brokers := q.Brokers()
+	q.leader = brokers[0]
+	last := brokers[len(brokers)-1]
+	change := func(req protocol.Request, version int16) {
+		if _, err := q.request(last, req, version); err != nil {
+			t.Fatal(err)
+		}
+		q.RunFor(300 * time.Millisecond)
+	}
+	topic := protocol.CreateTopicsRequestCreatableTopic{Name: "pairs", NumPartitions: -1, ReplicationFactor: -1}
+	for i, b := range slices.Backward(brokers[1:]) {
+		topic.Assignments = append(topic.Assignments, protocol.CreateTopicsRequestCreatableReplicaAssignment{
+			PartitionIndex: int32(len(brokers) - 2 - i), BrokerIds: []int32{q.leader.ID, b.ID},
+		})
+	}
+	change(&protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{topic}, TimeoutMs: 5000}, 5)
+	change(&protocol.AlterPartitionReassignmentsRequest{
+		TimeoutMs: 5000, AllowReplicationFactorChange: true, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+			Name: "pairs", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{last.ID, q.leader.ID}}},
+		}},
+	}, 0)
+	q.cutLeaderFrom(q.Members[0])
+	cutAt := q.Now()
+	change(&protocol.ElectLeadersRequest{
+		TimeoutMs: 5000, TopicPartitions: []protocol.ElectLeadersRequestTopicPartitions{{Topic: "pairs", Partitions: []int32{0}}},
+	}, 2)
+	if leader := last.node.Image().Topics.Partition("pairs", 0).Leader; leader != last.ID {
+		t.Fatalf("broker %d leads after the election", leader)
+	}
+	q.RunUntil(time.Minute, func() bool {
+		active, _ := q.leader.node.Conditions().Count(condition.BrokerReplaced)
+		return active > 0
+	})
+	if waited := q.Now() - cutAt; waited > 2600*time.Millisecond {
+		t.Errorf("the former leader served for %v", waited)
+	}
 }

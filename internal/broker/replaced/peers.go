@@ -8,12 +8,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // A busy controller makes the metadata late on all brokers at once. If each of 30 brokers then connected
 // to all others, the cluster would get 870 logins when it can least afford them. So a broker starts with
-// a few peers, and keeps its connections for the next time.
+// a few peers, and keeps its connections for the next time. Their responses show whether it is the only
+// one that is late. It then probes all peers, because an election can move a single partition to any of them.
 const (
 	firstPeers = 2
 	// widenInterval is the time after which one more peer is probed. The first ones may be as far behind
@@ -70,7 +72,27 @@ func (w *Watch) listPeers(img *image.Image) {
 	}
 }
 
-func (w *Watch) forgetPeers() { w.peers, w.peersOf = nil, nil }
+func (w *Watch) forgetPeers() {
+	w.peers, w.peersOf = nil, nil
+	w.mayBeBehind = false
+}
+
+// widenIfBehind probes all peers at once if a response shows later metadata, or comes from a broker that does not
+// tell. One record is no sign, because a controller that stops has rarely sent its last one to all brokers.
+func (w *Watch) widenIfBehind(resp *protocol.FetchResponse) {
+	offset, isTold := resp.MetadataOffset()
+	applied := w.applied.Load()
+	isLevel := isTold && offset <= applied.Provenance.Offset+1
+	if isLevel || w.mayBeBehind || !w.isStale(w.Env.Monotonic()-applied.at) {
+		return
+	}
+	w.mayBeBehind = true
+	for _, p := range w.peers {
+		if !p.isProbed {
+			w.probe(p)
+		}
+	}
+}
 
 // addressOf returns a broker's inter-broker address, or "". A fenced broker has one too, because it
 // may have been unfenced since this image.
@@ -89,7 +111,7 @@ func (w *Watch) addressOf(b *image.Broker) string {
 func (w *Watch) peersToProbe() []*peer {
 	now := w.Env.Monotonic()
 	isUnanswered := now-max(w.listedAt, w.lastAnswer) >= probeTimeout
-	if len(w.superseded) > 0 || isUnanswered || w.DiskStalled() || w.HeartbeatSilence() > w.sessionTimeout {
+	if w.mayBeBehind || len(w.superseded) > 0 || isUnanswered || w.DiskStalled() || w.HeartbeatSilence() > w.sessionTimeout {
 		return w.peers
 	}
 	return w.peers[:min(firstPeers+int((now-w.listedAt)/widenInterval), len(w.peers))]

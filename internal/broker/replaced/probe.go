@@ -40,6 +40,7 @@ func (w *Watch) probe(p *peer) {
 			if err != nil {
 				return
 			}
+			w.widenIfBehind(resp.(*protocol.FetchResponse))
 			if w.collectEvidence(sample, resp.(*protocol.FetchResponse)) {
 				p.toSweep = len(p.partitions) - len(sample)
 			}
@@ -59,6 +60,7 @@ const probeVersion = 13
 func probeRequest(self int32, sample []ledPartition) *protocol.FetchRequest {
 	req := protocol.NewFetchRequest()
 	req.ReplicaId = self // so that the request needs ClusterAction, and not Read on the topics
+	req.AskForMetadataOffset()
 	for _, led := range sample {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicId != led.id.topic {
 			req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{TopicId: led.id.topic})

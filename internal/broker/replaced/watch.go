@@ -70,15 +70,16 @@ type Watch struct {
 	refusing atomic.Bool // filter is not nil
 
 	// The fields below are owned by the queue.
-	peers      []*peer       // nil while the metadata advances
-	peersOf    *image.Topics // from which the peers' partitions were listed
-	listedAt   time.Duration
-	lastAnswer time.Duration          // the latest sign of any peer
-	lastStale  time.Duration          // when a check last found the metadata stale
-	clients    map[string]*rpc.Client // by address
-	superseded map[partitionID]evidence
-	filter     *filter // the one in force, or nil
-	closed     bool
+	peers       []*peer       // nil while the metadata advances
+	peersOf     *image.Topics // from which the peers' partitions were listed
+	listedAt    time.Duration
+	lastAnswer  time.Duration          // the latest sign of any peer
+	lastStale   time.Duration          // when a check last found the metadata stale
+	mayBeBehind bool                   // a peer has later metadata, or does not tell
+	clients     map[string]*rpc.Client // by address
+	superseded  map[partitionID]evidence
+	filter      *filter // the one in force, or nil
+	closed      bool
 }
 
 // New returns a Watch that starts with the first image that is published to it.
