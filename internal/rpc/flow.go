@@ -6,6 +6,6 @@ type Flow interface {
 	// memory. isSlow says that the response will be slow, so the connection reads no further request
 	// until then. The handler calls it once before it responds, from any goroutine.
 	Appended(isSlow bool)
-	// IsMemoryShort reports whether a handler that can choose should keep its response small.
-	IsMemoryShort() bool
+	// ResponseRoom returns how large a handler that can choose should make its response at most. It can be negative.
+	ResponseRoom() int64
 }

@@ -29,6 +29,7 @@ type call struct {
 	// See large_responses.go.
 	expectedBytes int64           // of the response; 0 if unknown
 	turn          *admission.Turn // nil unless the response is large
+	isShared      bool            // buf has only the head of the response
 	isScout       bool            // the call holds a slot of api.scouts
 
 	// parts is the encoded response. Its elements are ranges of buf and, in a Fetch response, the
@@ -355,6 +356,7 @@ func (x *call) finish(state callState) {
 	if x.buf != nil {
 		x.api.updateSizeEstimate(len(x.buf.B))
 	}
+	x.shareResponse()
 	x.responseCharge = x.responseCost()
 	x.conn.account.Queued(x.responseCharge)
 	x.turn.Queued(x.responseCharge)
@@ -398,6 +400,9 @@ func (x *call) done() {
 	}
 	x.conn.account.Written(x.responseCharge)
 	x.turn.Written()
+	if x.isShared {
+		x.conn.account.Unshare()
+	}
 	if x.release != nil {
 		x.release()
 	}

@@ -55,8 +55,8 @@ func (x *call) Appended(isSlow bool) {
 	}
 }
 
-// IsMemoryShort implements rpc.Flow.
-func (x *call) IsMemoryShort() bool { return x.conn.account.Short() }
+// ResponseRoom implements rpc.Flow.
+func (x *call) ResponseRoom() int64 { return x.conn.account.ResponseRoom() }
 
 // hasSlowResponses reports whether the last Produce response was slow, or the next response already is.
 // The caller holds mu.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/limits/admission"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -92,6 +93,18 @@ func (conn *connection) awaitEarlierResponses(c *call) (isOpen bool) {
 	conn.onlyCall = alone
 	conn.mu.Unlock()
 	return !c.lease.Park(waitIsOptional) || conn.account.Await(alone)
+}
+
+// shareResponse lets a response that has had a turn use the memory of an equal one.
+func (x *call) shareResponse() {
+	if x.turn == nil || len(x.parts) != 1 {
+		return
+	}
+	head, tail := x.conn.account.Share(x.turn, x.buf)
+	x.buf, x.isShared = head, tail != nil
+	if x.isShared {
+		x.parts = append(x.parts[:0], env.Part{Bytes: head.B}, env.Part{Bytes: tail})
+	}
 }
 
 // allTopicsSize is the size of the Metadata response for all of some topics.

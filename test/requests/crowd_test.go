@@ -33,15 +33,26 @@ func startWide(t *testing.T) cappedNode {
 	return n
 }
 
-// crowd sends a request on each of many connections with small receive buffers.
-func (n cappedNode) crowd(clients int, request []byte) (peers []*peer) {
+// crowd sends the same request on each of many connections with small receive buffers.
+func (n cappedNode) crowd(clients int, request []byte) []*peer {
+	return n.crowdOf(clients, func(int) []byte { return request })
+}
+
+// ownMetadata returns requests whose responses differ in their last topic, and so share no memory.
+func ownMetadata(t *testing.T) func(client int) []byte {
+	return func(client int) []byte {
+		return encoded(t, 12, 1, metadataRequest(false, "wide-0", "wide-1", "wide-2", fmt.Sprint("missing-", client)))
+	}
+}
+
+func (n cappedNode) crowdOf(clients int, request func(client int) []byte) (peers []*peer) {
 	for range clients {
 		p := n.dial()
 		_ = p.Conn.(*net.TCPConn).SetReadBuffer(64 << 10)
 		peers = append(peers, p)
 	}
-	for _, p := range peers {
-		p.write(request)
+	for i, p := range peers {
+		p.write(request(i))
 	}
 	return peers
 }
@@ -83,12 +94,34 @@ func TestMemoryOfACrowdThatReads(t *testing.T) {
 		readAll(t, peers)
 		n.releases(peers)
 	}
+	peers := n.crowdOf(100, ownMetadata(t))
+	readAll(t, peers)
+	n.releases(peers)
+}
+
+func TestACrowdThatAsksForTheSameHoldsUpNobody(t *testing.T) {
+	n := startWide(t)
+	peers := n.crowdOf(300, func(client int) []byte { return encoded(t, 12, int32(client), metadataRequest(false)) })
+	for i, p := range peers {
+		var start struct{ Size, CorrelationID int32 }
+		if err := binary.Read(p, binary.BigEndian, &start); err != nil || int(start.CorrelationID) != i {
+			t.Fatalf("the response to client %d starts with %+v: %v", i, start, err)
+		}
+		defer func() {
+			if _, err := io.CopyN(io.Discard, p, int64(start.Size)-4); err != nil {
+				t.Errorf("client %d: %v", i, err)
+			}
+		}()
+	}
+	is(t, "requests that wait", n.metric("ottla_requests_awaiting_turn"), 0)
+	is(t, "topics of a client that reads", len(n.metadata(12, metadataRequest(false)).Topics), 4)
 }
 
 func TestMemoryOfACrowdThatNeverReads(t *testing.T) {
 	n := startWide(t)
-	peers := n.crowd(1000, encoded(t, 12, 1, metadataRequest(false))) // first come, first served would take minutes
+	peers := n.crowdOf(1000, ownMetadata(t)) // first come, first served would take minutes
 	n.WaitFor(t, "the client has unread responses")
+	is(t, "whether requests wait", n.metric("ottla_requests_awaiting_turn") > 0, true)
 	is(t, "topics of a client that reads", len(n.metadata(12, metadataRequest(false)).Topics), 4)
 	n.servesNormally()
 	n.releases(peers)

@@ -108,6 +108,14 @@ func TestMemoryOfUnreadResponses(t *testing.T) {
 		})
 	}
 	peers, _ := n.flood(200, bytes.Repeat(encoded(t, 4, 1, req), 100))
+	n.servesNormally()
+	// Equal responses share their memory, so it takes different ones to use it up.
+	req.Resources = append(req.Resources, protocol.DescribeConfigsRequestDescribeConfigsResource{ResourceType: ofTopic})
+	for i := range 200 {
+		req.Resources[len(req.Resources)-1].ResourceName = fmt.Sprint("missing-", i)
+		one, _ := n.flood(1, bytes.Repeat(encoded(t, 4, 1, req), 100))
+		peers = append(peers, one...)
+	}
 	n.WaitFor(t, "the client has unread responses")
 	n.servesNormally()
 	n.releases(peers)

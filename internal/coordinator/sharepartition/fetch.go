@@ -12,8 +12,8 @@ import (
 // recordLimitMode is the ShareAcquireMode in which MaxRecords is a strict limit.
 const recordLimitMode = 1
 
-// shortFetchBytes bounds a response while the node's memory is short. Unlike those of a Fetch, its records
-// are in memory until the client has read them.
+// shortFetchBytes is the size of a response while the node has no room for more. Unlike those of a Fetch, its
+// records are in memory until the client has read them.
 const shortFetchBytes = 32 << 10
 
 // fetch is the part of a ShareFetch that waits for records.
@@ -72,8 +72,8 @@ func (f *fetch) try() {
 		return
 	}
 	news, d := false, f.demand // a fetch that has used some of its demand ends
-	if f.ctx.Flow != nil && f.ctx.Flow.IsMemoryShort() {
-		d.bytes = min(d.bytes, shortFetchBytes)
+	if f.ctx.Flow != nil {
+		d.bytes = int(min(int64(d.bytes), max(f.ctx.Flow.ResponseRoom(), shortFetchBytes)))
 	}
 	for _, p := range f.partitions {
 		var records []byte

@@ -87,21 +87,21 @@ func TestASlowDiskHoldsUpNoOtherGroup(t *testing.T) {
 
 type flow struct {
 	rpc.Flow
-	isShort bool
+	room int64
 }
 
-func (f flow) IsMemoryShort() bool { return f.isShort }
+func (f flow) ResponseRoom() int64 { return f.room }
 
 func TestAFetchIsSmallWhileMemoryIsShort(t *testing.T) {
-	for isShort, want := range map[bool]int{false: firstReadBytes, true: shortFetchBytes} {
+	for room, want := range map[int64]int{1 << 20: firstReadBytes, 40_000: 40_000, -1: shortFetchBytes} {
 		reads := make(chan int, 10)
 		m := NewManager(real.New(real.Options{}), stuckHost{onRead: func(maxBytes int) { reads <- maxBytes }})
-		m.ShareFetch(&rpc.Context{Flow: flow{isShort: isShort}}, &protocol.ShareFetchRequest{
+		m.ShareFetch(&rpc.Context{Flow: flow{room: room}}, &protocol.ShareFetchRequest{
 			GroupId: new("g"), MemberId: new("m"), MaxRecords: 500, MaxBytes: 50 << 20, MaxWaitMs: 3_600_000,
 			Topics: []protocol.ShareFetchRequestFetchTopic{{Partitions: []protocol.ShareFetchRequestFetchPartition{{PartitionIndex: 1}}}},
 		}, func(*protocol.ShareFetchResponse) {})
 		if got := <-reads; got != want {
-			t.Errorf("memory is short: %v; the fetch read %d bytes, want %d", isShort, got, want)
+			t.Errorf("with room for %d bytes, the fetch read %d, want %d", room, got, want)
 		}
 		closed := make(chan struct{})
 		m.Close(func() { close(closed) })

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"math"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -19,8 +20,9 @@ type Account struct {
 	conn   env.Controls
 	closed chan struct{}
 
-	used     atomic.Int64 // time of the last request
-	unsent   atomic.Int64 // bytes of responses
+	used     atomic.Int64         // time of the last request
+	unsent   atomic.Int64         // bytes of responses
+	body     atomic.Pointer[body] // the shared part of those responses, or nil
 	in, out  progress
 	isUnread atomic.Bool     // the account is in Memory.unread, or has ended
 	buffers  [2]socketBuffer // by env.Direction
@@ -142,14 +144,27 @@ func (a *Account) Short() bool {
 		a.m.requests.Load() >= a.m.limits.Requests || a.m.responses.Load() >= a.m.limits.Responses/2)
 }
 
+// ResponseRoom returns how large a response should be at most, if its size is a choice. Stalled readers are closed
+// only above the limit, so the room reaches a quarter beyond it, where they cannot take it for long.
+func (a *Account) ResponseRoom() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	limit := a.m.limits.Responses
+	return min(limit, math.MaxInt64/2) + limit/4 - a.m.responses.Load()
+}
+
 // Queued charges a response until Written. Above the limit, stalled readers are closed; above twice
 // the limit, the slowest readers are closed at once.
 func (a *Account) Queued(bytes int64) {
-	if a == nil {
-		return
+	if a != nil {
+		a.queue(bytes, a.m.responses.Add(bytes))
 	}
-	m := a.m
-	total, own := m.responses.Add(bytes), a.unsent.Add(bytes)
+}
+
+// queue adds to the connection's unsent bytes. total is the memory of all responses, including this one.
+func (a *Account) queue(bytes, total int64) {
+	m, own := a.m, a.unsent.Add(bytes)
 	if own <= progressBytes {
 		return
 	}

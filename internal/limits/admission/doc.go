@@ -16,9 +16,11 @@
 // (turns.go). A turn begins when fewer handlers of such requests run than half of the cores, and the
 // responses that are unsent or expected fit into their limit. The last one may overdraw it.
 //
-// Clients that do not read must not stop the turns. While requests wait, the sweep closes stalled
-// readers until they hold half of the limit. It takes stallTime to recognize them, so a sweep that finds
-// no progress also begins one turn beyond the limit. Every second turn goes to the newest request.
+// Clients that read slowly or never must not stop the turns. Equal responses therefore share their memory
+// (bodies.go), so that a crowd which asks for the same takes the room of one client. While requests wait,
+// the sweep closes stalled readers until those requests fit, or the readers hold half of the limit. It takes
+// stallTime to recognize them, so a sweep that finds no progress also begins one turn beyond the limit. The
+// newest requests get every second turn, and half of the limit.
 //
 // # Socket buffers
 //

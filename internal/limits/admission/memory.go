@@ -68,6 +68,7 @@ type Memory struct {
 	parked    atomic.Int64
 	sockets   socketBuffers
 	turns     turns
+	bodies    bodies
 
 	mu        sync.Mutex
 	waiting   [lanes][]*waiter
@@ -89,6 +90,7 @@ func NewMemory(limits MemoryLimits) *Memory {
 	m := &Memory{limits: limits, receiving: map[*Account]struct{}{}, unread: map[*Account]struct{}{}}
 	m.sockets.limit, m.sockets.members = limits.SocketBuffers, map[*socketBuffer]struct{}{}
 	m.turns.maxBuilders = maxBuilders()
+	m.bodies.byLength = map[int]*body{}
 	m.sockets.share.Store(limits.SocketBuffers)
 	return m
 }
@@ -98,6 +100,7 @@ type Usage struct {
 	RequestBytes, ParkedBytes, ResponseBytes int64
 	Waiting, Evicted, Rejected               int64
 	SocketBufferBytes, SocketBuffersLimited  int64
+	AwaitingTurn                             int64
 }
 
 // AddUsage adds the current figures to u.
@@ -109,6 +112,7 @@ func (m *Memory) AddUsage(u *Usage) {
 	u.SocketBufferBytes += m.sockets.used.Load()
 	u.SocketBuffersLimited += m.sockets.limitations.Load()
 	u.Waiting += int64(m.waiters.Load())
+	u.AwaitingTurn += m.turns.waiters()
 }
 
 // hasRoom reports whether a lane takes another request. As in Kafka, the last one may overdraw the
@@ -238,12 +242,10 @@ func (m *Memory) sweep() {
 	m.sweeping = false
 	m.grant()
 	m.unblockTurns()
-	tolerated, hasTurnWaiters := m.limits.Responses, m.turns.waiters.Load() > 0
-	if hasTurnWaiters {
-		tolerated /= 2
-	}
+	wanted := m.turns.wantedBytes()
+	tolerated := m.limits.Responses - min(wanted, m.limits.Responses/2)
 	senders, readers := m.stalledSenders(), m.stalledReaders(tolerated, stallTime)
-	if m.responses.Load() > m.limits.Responses || m.waiters.Load() > 0 || hasTurnWaiters {
+	if m.responses.Load() > m.limits.Responses || m.waiters.Load() > 0 || wanted > 0 {
 		m.scheduleSweep()
 	}
 	m.mu.Unlock()
@@ -283,17 +285,17 @@ func (m *Memory) stalledSenders() (stalled []*Account) {
 func (m *Memory) stalledReaders(target int64, patience time.Duration) (stalled []*Account) {
 	excess := -target
 	for a := range m.unread {
-		excess += a.unsent.Load()
+		excess += a.heldBytes()
 	}
 	if excess <= 0 {
 		return nil
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(m.unread), func(a, b *Account) int { return cmp.Compare(a.out.last(), b.out.last()) }) {
-		unsent := a.unsent.Load()
+		unsent := a.heldBytes()
 		if excess <= 0 || now()-a.out.last() < patience || patience == 0 && unsent >= excess+target {
 			break // a single response above the limit gets its chance to be read
 		}
-		if unsent > progressBytes {
+		if a.unsent.Load() > progressBytes {
 			excess -= unsent
 			stalled = append(stalled, a)
 			delete(m.unread, a)

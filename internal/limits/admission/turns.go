@@ -4,7 +4,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -14,16 +13,27 @@ const LargeResponse = 64 << 10
 // turns bounds the large responses that a node builds at once. doc.go explains the rules.
 type turns struct {
 	maxBuilders int
-	waiters     atomic.Int32 // the length of waiting
 
 	mu          sync.Mutex // taken after Memory.mu
 	waiting     []*Turn    // the oldest first
-	newestNext  bool
-	builders    []*Turn // whose handlers run
-	reserved    int64   // for responses that are not encoded yet
-	unsent      int64   // of the responses that have had a turn
-	hasAdvanced bool    // a turn has begun since the last sweep
+	nextEnd     end
+	held        [ends]int64 // the bytes of the turns that each end has had, reserved or unsent
+	builders    []*Turn     // whose handlers run
+	reserved    int64       // for responses that are not encoded yet
+	unsent      int64       // of the responses that have had a turn
+	hasAdvanced bool        // a turn has begun since the last sweep
 }
+
+// end is an end of the queue.
+type end int8
+
+const (
+	oldest end = iota
+	newest
+	ends
+)
+
+func (e end) other() end { return newest - e }
 
 // maxBuilders leaves half of the cores to other requests.
 func maxBuilders() int { return max(runtime.GOMAXPROCS(0)/2, 1) }
@@ -33,6 +43,7 @@ func maxBuilders() int { return max(runtime.GOMAXPROCS(0)/2, 1) }
 type Turn struct {
 	m       *Memory
 	bytes   int64 // the expected size, and after Queued the real one
+	end     end   // from which it was granted
 	granted chan struct{}
 }
 
@@ -43,7 +54,6 @@ func (a *Account) AwaitTurn(bytes int64) *Turn {
 	t := &Turn{m: m, bytes: bytes, granted: make(chan struct{})}
 	q.mu.Lock()
 	q.waiting = append(q.waiting, t)
-	q.waiters.Add(1)
 	m.grantTurns()
 	q.mu.Unlock()
 	select {
@@ -87,11 +97,11 @@ func (t *Turn) cancel() {
 	t.update(func(q *turns) {
 		if i := slices.Index(q.waiting, t); i >= 0 {
 			q.waiting = slices.Delete(q.waiting, i, i+1)
-			q.waiters.Add(-1)
 			return
 		}
 		q.endBuilder(t)
 		q.reserved -= t.bytes
+		q.held[t.end] -= t.bytes
 	})
 }
 
@@ -103,12 +113,25 @@ func (t *Turn) Queued(bytes int64) {
 	t.update(func(q *turns) {
 		q.reserved -= t.bytes
 		q.unsent += bytes
+		q.held[t.end] += bytes - t.bytes
 		t.bytes = bytes
 	})
 }
 
+// split returns a Turn for unsent bytes that may outlast t. It needs only Written.
+func (t *Turn) split(bytes int64) *Turn {
+	part := &Turn{m: t.m, end: t.end}
+	part.Queued(bytes)
+	return part
+}
+
 // Written ends the turn, after Account.Written.
-func (t *Turn) Written() { t.update(func(q *turns) { q.unsent -= t.bytes }) }
+func (t *Turn) Written() {
+	t.update(func(q *turns) {
+		q.unsent -= t.bytes
+		q.held[t.end] -= t.bytes
+	})
+}
 
 func (t *Turn) update(change func(*turns)) {
 	if t == nil {
@@ -135,29 +158,55 @@ func (m *Memory) grantTurns() {
 		if m.responses.Load()+q.reserved > limit && q.unsent+q.reserved > limit/4 {
 			return
 		}
-		q.grantNext()
+		q.grant(q.next(limit))
 	}
 }
 
-// grantNext alternates between the oldest waiter, so that none starves, and the newest, so that a
-// single request does not wait for a whole crowd.
-func (q *turns) grantNext() {
-	i := q.next()
+// next alternates between the oldest waiter, so that none starves, and the newest, so that a request does not
+// wait for a crowd that came before it. An end that holds more than half of the limit is passed over. What a fast
+// reader returns thus stays with its end, and does not go to the slow readers of the other.
+func (q *turns) next(limit int64) end {
+	e := q.nextEnd
+	if q.held[e] > limit/2 && q.held[e.other()] <= limit/2 {
+		return e.other()
+	}
+	return e
+}
+
+func (q *turns) indexOf(e end) int {
+	if e == newest {
+		return len(q.waiting) - 1
+	}
+	return 0
+}
+
+func (q *turns) grant(e end) {
+	i := q.indexOf(e)
 	t := q.waiting[i]
+	t.end = e
 	q.waiting = slices.Delete(q.waiting, i, i+1)
-	q.waiters.Add(-1)
-	q.newestNext = !q.newestNext
+	q.nextEnd = e.other()
 	q.builders = append(q.builders, t)
 	q.reserved += t.bytes
+	q.held[e] += t.bytes
 	q.hasAdvanced = true
 	close(t.granted)
 }
 
-func (q *turns) next() int {
-	if q.newestNext {
-		return len(q.waiting) - 1
+func (q *turns) waiters() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return int64(len(q.waiting))
+}
+
+// wantedBytes returns the expected size of the responses that wait for a turn.
+func (q *turns) wantedBytes() (sum int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, t := range q.waiting {
+		sum += t.bytes
 	}
-	return 0
+	return sum
 }
 
 // unblockTurns runs in each sweep. If no turn has begun since the last one, the handlers hang or the
@@ -169,8 +218,9 @@ func (m *Memory) unblockTurns() {
 	defer q.mu.Unlock()
 	if len(q.waiting) > 0 && !q.hasAdvanced {
 		q.builders = nil
-		if (m.responses.Load()+q.reserved+q.waiting[q.next()].bytes)/2 <= m.limits.Responses {
-			q.grantNext()
+		e := q.next(m.limits.Responses)
+		if (m.responses.Load()+q.reserved+q.waiting[q.indexOf(e)].bytes)/2 <= m.limits.Responses {
+			q.grant(e)
 		}
 		m.grantTurns()
 	}

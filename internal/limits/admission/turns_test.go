@@ -70,7 +70,7 @@ func (r *reader) ask(bytes int64, interval time.Duration) (waited time.Duration)
 func expectIdle(t *testing.T, g *Gate) {
 	t.Helper()
 	time.Sleep(time.Second) // for the last sweep
-	if q := &g.memory.turns; q.reserved != 0 || q.unsent != 0 || len(q.builders)+len(q.waiting) > 0 || q.waiters.Load() != 0 {
+	if q := &g.memory.turns; q.reserved != 0 || q.unsent != 0 || len(q.builders)+len(q.waiting) > 0 || q.held != [ends]int64{} {
 		t.Errorf("left over: %+v", q)
 	}
 }
@@ -182,5 +182,50 @@ func TestScoutsWaitOnlyBriefly(t *testing.T) {
 		if !s.Enter(a) {
 			t.Error("a free slot was not taken")
 		}
+	})
+}
+
+func TestFastReadersPassACrowdThatReadsSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := turnGate()
+		var clients sync.WaitGroup
+		for range 400 { // about two of them finish each second
+			clients.Go(func() { newReader(g).ask(largeBytes, 500*time.Millisecond) })
+		}
+		for range 200 {
+			time.Sleep(100 * time.Millisecond)
+			clients.Go(func() {
+				if waited := newReader(g).ask(largeBytes, 0); waited > 4500*time.Millisecond { // one slow response
+					t.Errorf("a fast reader waited %v", waited)
+				}
+			})
+		}
+		clients.Wait()
+		expectIdle(t, g)
+	})
+}
+
+func TestOnlyAsManyStalledReadersAreClosedAsOthersNeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := turnGate()
+		var stalled []*reader
+		var clients sync.WaitGroup
+		for range 16 { // twice the limit
+			r := newReader(g)
+			stalled = append(stalled, r)
+			clients.Go(func() { r.ask(largeBytes, never) })
+		}
+		time.Sleep(time.Minute)
+		if closed := g.memory.evicted.Load(); closed < 8 || closed > 9 {
+			t.Errorf("%d of 16 readers were closed, although 8 fit", closed)
+		}
+		if room := newReader(g).ResponseRoom(); room < responseLimit/4 {
+			t.Errorf("the others leave room for %d bytes", room)
+		}
+		for _, r := range stalled {
+			r.Abort(nil)
+		}
+		clients.Wait()
+		expectIdle(t, g)
 	})
 }

@@ -30,6 +30,7 @@ func (c *collector) limits(e *exposition) {
 	s := c.n.Server().Usage()
 	e.gauge("kafka_network_socketserver_memorypoolused", "Bytes charged to requests in progress.", float64(s.RequestBytes))
 	e.gauge("ottla_parked_request_bytes", "Bytes charged to long polls and rebalances.", float64(s.ParkedBytes))
+	e.gauge("ottla_requests_awaiting_turn", "Requests that wait for a turn to build a large response.", float64(s.AwaitingTurn))
 	e.gauge("ottla_unsent_response_bytes", "Bytes of responses that clients have not read.", float64(s.ResponseBytes))
 	e.gauge("ottla_socket_buffer_bytes", "Bytes of socket buffers charged to ottla.socket.buffer.max.bytes.", float64(s.SocketBufferBytes))
 	e.counter("ottla_socket_buffers_limited_total", "Socket buffers that ottla.socket.buffer.max.bytes has held back.", s.SocketBuffersLimited)
