@@ -47,7 +47,7 @@ var loads = []load{
 	{name: "metadata", clients: 2000, overwhelms: true, prepare: prepareMetadata, gather: gatherMetadata},
 	{name: "fetch", clients: 5000, prepare: prepareFetch, gather: gatherFetch, finish: measureRefusedSessions},
 	{name: "consumer", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, consumerByName)},
-	{name: "pattern", clients: 2000, prepare: preparePattern, gather: rolling(patternTopics, consumerByPattern)},
+	{name: "pattern", clients: 2000, overwhelms: true, prepare: preparePattern, gather: rolling(patternTopics, consumerByPattern)},
 	{name: "classic", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, classicMember)},
 	{name: "login", clients: 5000, prepare: prepareLogin, gather: gatherLogin},
 	{name: "share-small", clients: 200, prepare: prepareShare, gather: smallBatches.gather},

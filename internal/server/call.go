@@ -356,8 +356,8 @@ func (x *call) finish(state callState) {
 	if x.buf != nil {
 		x.api.updateSizeEstimate(len(x.buf.B))
 	}
-	x.shareResponse()
-	x.responseCharge = x.responseCost()
+	sharingCharge := x.shareResponse()
+	x.responseCharge = x.responseCost() + sharingCharge
 	x.conn.account.Queued(x.responseCharge)
 	x.turn.Queued(x.responseCharge)
 	x.endScouting()

@@ -95,16 +95,17 @@ func (conn *connection) awaitEarlierResponses(c *call) (isOpen bool) {
 	return !c.lease.Park(waitIsOptional) || conn.account.Await(alone)
 }
 
-// shareResponse lets a response that has had a turn use the memory of an equal one.
-func (x *call) shareResponse() {
+// shareResponse lets a response that has had a turn use the memory of an equal one. It returns the charge for that.
+func (x *call) shareResponse() int64 {
 	if x.turn == nil || len(x.parts) != 1 {
-		return
+		return 0
 	}
-	head, tail := x.conn.account.Share(x.turn, x.buf)
-	x.buf, x.isShared = head, tail != nil
+	s := x.conn.account.Share(x.turn, x.buf)
+	x.buf, x.isShared = s.Head, s.Tail != nil
 	if x.isShared {
-		x.parts = append(x.parts[:0], env.Part{Bytes: head.B}, env.Part{Bytes: tail})
+		x.parts = append(x.parts[:0], env.Part{Bytes: s.Head.B}, env.Part{Bytes: s.Tail})
 	}
+	return s.Charge
 }
 
 // allTopicsSize is the size of the Metadata response for all of some topics.

@@ -208,6 +208,11 @@ func TestLateMetadataOpensFewConnections(t *testing.T) {
 
 // The peers that a broker probes first know nothing of an election in a partition that they do not have.
 func TestAnOutdatedLeaderFindsASingleElectionAtAnyPeer(t *testing.T) {
+	t.Run("all peers run", func(t *testing.T) { findsASingleElection(t, 0) })
+	t.Run("the first peers have exited", func(t *testing.T) { findsASingleElection(t, 4) })
+}
+
+func findsASingleElection(t *testing.T, exited int) {
 	q := newQuietCluster(t, Layout{Controllers: 1, Brokers: 12})
 	brokers := q.Brokers()
 	q.leader = brokers[0]
@@ -230,6 +235,10 @@ func TestAnOutdatedLeaderFindsASingleElectionAtAnyPeer(t *testing.T) {
 			Name: "pairs", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{last.ID, q.leader.ID}}},
 		}},
 	}, 0)
+	for _, b := range brokers[1 : 1+exited] {
+		q.Kill(b)
+	}
+	q.RunFor(2 * time.Second)
 	q.cutLeaderFrom(q.Members[0])
 	cutAt := q.Now()
 	change(&protocol.ElectLeadersRequest{

@@ -18,7 +18,12 @@ import (
 // startWide returns a node whose metadata of about 400 kB is a fifth of its budget for responses.
 func startWide(t *testing.T) cappedNode {
 	t.Helper()
-	n := startCapped(t, "ottla.queued.max.response.bytes=2000000", "broker.session.timeout.ms=600000")
+	return startWideWith(t, 2_000_000)
+}
+
+func startWideWith(t *testing.T, budget int) cappedNode {
+	t.Helper()
+	n := startCapped(t, fmt.Sprint("ottla.queued.max.response.bytes=", budget), "broker.session.timeout.ms=600000")
 	n.pretend(2, 1).beat(false)
 	for i := range 3 {
 		topic := newTopic(fmt.Sprint("wide-", i), -1)
@@ -100,8 +105,8 @@ func TestMemoryOfACrowdThatReads(t *testing.T) {
 }
 
 func TestACrowdThatAsksForTheSameHoldsUpNobody(t *testing.T) {
-	n := startWide(t)
-	peers := n.crowdOf(300, func(client int) []byte { return encoded(t, 12, int32(client), metadataRequest(false)) })
+	n := startWideWith(t, 25_000_000) // for 60 copies
+	peers := n.crowdOf(150, func(client int) []byte { return encoded(t, 12, int32(client), metadataRequest(false)) })
 	for i, p := range peers {
 		var start struct{ Size, CorrelationID int32 }
 		if err := binary.Read(p, binary.BigEndian, &start); err != nil || int(start.CorrelationID) != i {
@@ -118,13 +123,18 @@ func TestACrowdThatAsksForTheSameHoldsUpNobody(t *testing.T) {
 }
 
 func TestMemoryOfACrowdThatNeverReads(t *testing.T) {
-	n := startWide(t)
-	peers := n.crowdOf(1000, ownMetadata(t)) // first come, first served would take minutes
-	n.WaitFor(t, "the client has unread responses")
-	is(t, "whether requests wait", n.metric("ottla_requests_awaiting_turn") > 0, true)
-	is(t, "topics of a client that reads", len(n.metadata(12, metadataRequest(false)).Topics), 4)
-	n.servesNormally()
-	n.releases(peers)
+	same := func(int) []byte { return encoded(t, 12, 1, metadataRequest(false)) }
+	for name, request := range map[string]func(int) []byte{"equal responses": same, "different responses": ownMetadata(t)} {
+		t.Run(name, func(t *testing.T) {
+			n := startWide(t)
+			peers := n.crowdOf(1000, request) // first come, first served would take minutes
+			n.WaitFor(t, "the client has unread responses")
+			is(t, "whether requests wait", n.metric("ottla_requests_awaiting_turn") > 0, true)
+			is(t, "topics of a client that reads", len(n.metadata(12, metadataRequest(false)).Topics), 4)
+			n.servesNormally()
+			n.releases(peers)
+		})
+	}
 }
 
 func TestAResponseBehindAWaitingFetchIsNotUnread(t *testing.T) {

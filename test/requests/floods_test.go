@@ -107,15 +107,7 @@ func TestMemoryOfUnreadResponses(t *testing.T) {
 			ResourceType: ofBroker, ResourceName: strings.Repeat("0", zeros) + "1",
 		})
 	}
-	peers, _ := n.flood(200, bytes.Repeat(encoded(t, 4, 1, req), 100))
-	n.servesNormally()
-	// Equal responses share their memory, so it takes different ones to use it up.
-	req.Resources = append(req.Resources, protocol.DescribeConfigsRequestDescribeConfigsResource{ResourceType: ofTopic})
-	for i := range 200 {
-		req.Resources[len(req.Resources)-1].ResourceName = fmt.Sprint("missing-", i)
-		one, _ := n.flood(1, bytes.Repeat(encoded(t, 4, 1, req), 100))
-		peers = append(peers, one...)
-	}
+	peers, _ := n.flood(400, bytes.Repeat(encoded(t, 4, 1, req), 100)) // equal responses share their memory, so it takes many
 	n.WaitFor(t, "the client has unread responses")
 	n.servesNormally()
 	n.releases(peers)

@@ -77,12 +77,14 @@ func (w *Watch) forgetPeers() {
 	w.mayBeBehind = false
 }
 
-// widenIfBehind probes all peers at once if a response shows later metadata, or comes from a broker that does not
-// tell. One record is no sign, because a controller that stops has rarely sent its last one to all brokers.
-func (w *Watch) widenIfBehind(resp *protocol.FetchResponse) {
-	offset, isTold := resp.MetadataOffset()
-	applied := w.applied.Load()
-	isLevel := isTold && offset <= applied.Provenance.Offset+1
+// widenIfBehind probes all peers at once, unless the result of a probe shows that the peer's metadata is as late. One
+// more record is no sign, because a controller that stops has rarely sent its last one to all brokers.
+func (w *Watch) widenIfBehind(resp protocol.Response, err error) {
+	applied, isLevel := w.applied.Load(), false
+	if err == nil {
+		offset, isTold := resp.(*protocol.FetchResponse).MetadataOffset()
+		isLevel = isTold && offset <= applied.Provenance.Offset+1
+	}
 	if isLevel || w.mayBeBehind || !w.isStale(w.Env.Monotonic()-applied.at) {
 		return
 	}

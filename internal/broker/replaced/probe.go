@@ -37,10 +37,10 @@ func (w *Watch) probe(p *peer) {
 				p.lastSign = w.Env.Monotonic()
 				w.lastAnswer = p.lastSign
 			}
+			w.widenIfBehind(resp, err)
 			if err != nil {
 				return
 			}
-			w.widenIfBehind(resp.(*protocol.FetchResponse))
 			if w.collectEvidence(sample, resp.(*protocol.FetchResponse)) {
 				p.toSweep = len(p.partitions) - len(sample)
 			}

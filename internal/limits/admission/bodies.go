@@ -16,6 +16,9 @@ const (
 	headShare = 16
 	// smallHead is a head that is not worth shortening.
 	smallHead = 256
+	// sharerBytes is charged for each further user of a body. A connection whose write waits holds about that much in
+	// its socket, and with TLS as much again in encrypted records.
+	sharerBytes = 128 << 10
 )
 
 // body is an encoded response whose end several connections may send.
@@ -31,28 +34,35 @@ type bodies struct {
 	byLength map[int]*body
 }
 
-// Share takes over the buffer of a large response that was built in a turn. It returns the same bytes in two parts. The
-// caller owns head, and charges it with Queued. The tail stays valid until Unshare. A connection shares one response at
-// a time; for a further one, Share returns buf and no tail.
-func (a *Account) Share(turn *Turn, buf *env.Buffer) (head *env.Buffer, tail []byte) {
+// Shared is a response in two parts.
+type Shared struct {
+	Head *env.Buffer // belongs to the caller
+	Tail []byte      // valid until Unshare; nil if Head is the whole response
+	// Charge is what the caller adds to the cost of Head for Queued.
+	Charge int64
+}
+
+// Share takes over the buffer of a large response that was built in a turn, and returns the same bytes. A connection
+// shares one response at a time.
+func (a *Account) Share(turn *Turn, buf *env.Buffer) (s Shared) {
 	if len(buf.B) < LargeResponse || a.body.Load() != nil {
-		return buf, nil
+		return Shared{Head: buf}
 	}
 	b, headBytes := a.m.joinBody(buf.B)
 	if b == nil {
-		buf.Retain()
 		b = a.m.newBody(turn, buf)
+	} else {
+		s.Charge = min(int64(len(buf.B)), sharerBytes)
 	}
-	defer buf.Release()
 	if !a.body.CompareAndSwap(nil, b) {
 		a.m.leaveBody(b)
-		buf.Retain()
-		return buf, nil
+		return Shared{Head: buf}
 	}
-	head = env.NewBuffer(headBytes)
-	copy(head.B, buf.B)
+	s.Head, s.Tail = env.NewBuffer(headBytes), b.buf.B[headBytes:]
+	copy(s.Head.B, buf.B)
+	buf.Release()
 	a.queue(b.turn.bytes, a.m.responses.Load())
-	return head, b.buf.B[headBytes:]
+	return s
 }
 
 // Unshare ends the use of the tail that Share has returned, when it was written or dropped.
@@ -85,6 +95,7 @@ func (m *Memory) joinBody(response []byte) (b *body, headBytes int) {
 }
 
 func (m *Memory) newBody(turn *Turn, buf *env.Buffer) *body {
+	buf.Retain()
 	size := int64(cap(buf.B))
 	m.responses.Add(size)
 	b := &body{buf: buf, turn: turn.split(size)}

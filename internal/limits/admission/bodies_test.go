@@ -11,39 +11,49 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
+// bodyBytes is the size of a response that is worth sharing.
+const bodyBytes = 4 * sharerBytes
+
+// bodyGate has room for 16 such responses.
+func bodyGate() *Gate {
+	g := turnGate()
+	g.memory.limits.Responses = 16 * bodyBytes
+	return g
+}
+
 // respond queues a large response that has one byte set, and returns what the client would get.
 func (r *reader) respond(at int, value byte) (sent func() []byte, written func()) {
-	turn := r.AwaitTurn(largeBytes)
-	buf := env.NewBuffer(largeBytes)
+	turn := r.AwaitTurn(bodyBytes)
+	buf := env.NewBuffer(bodyBytes)
 	clear(buf.B)
 	buf.B[at] = value
-	head, tail := r.Share(turn, buf)
-	charge := int64(cap(head.B))
+	s := r.Share(turn, buf)
+	charge := int64(cap(s.Head.B)) + s.Charge
 	r.Queued(charge)
 	turn.Queued(charge)
 	turn.Handled()
-	return func() []byte { return slices.Concat(head.B, tail) }, func() {
+	return func() []byte { return slices.Concat(s.Head.B, s.Tail) }, func() {
 		r.Written(charge)
 		turn.Written()
-		if tail != nil {
+		if s.Tail != nil {
 			r.Unshare()
 		}
-		head.Release()
+		s.Head.Release()
 	}
 }
 
 func TestEveryClientGetsItsOwnBytes(t *testing.T) {
 	env.Poison.Store(true)
 	synctest.Test(t, func(t *testing.T) {
-		g, random := turnGate(), rand.New(rand.NewPCG(1, 2))
+		g, random := bodyGate(), rand.New(rand.NewPCG(1, 2))
 		readers := []*reader{newReader(g), newReader(g), newReader(g)}
 		var unread []func()
-		for range 2000 {
-			at := []int{0, smallHead, random.IntN(largeBytes / headShare), largeBytes / headShare, largeBytes - 1}[random.IntN(5)]
+		for range 1000 {
+			at := []int{0, smallHead, random.IntN(bodyBytes / headShare), bodyBytes / headShare, bodyBytes - 1}[random.IntN(5)]
 			value := byte(random.IntN(2))
 			sent, written := readers[random.IntN(len(readers))].respond(at, value)
 			unread = append(unread, func() {
-				want := make([]byte, largeBytes)
+				want := make([]byte, bodyBytes)
 				want[at] = value
 				if !bytes.Equal(sent(), want) {
 					t.Fatalf("the response with %d at byte %d has changed", value, at)
@@ -66,37 +76,44 @@ func TestEveryClientGetsItsOwnBytes(t *testing.T) {
 	})
 }
 
-func TestEqualResponsesTakeTheRoomOfOne(t *testing.T) {
+// neverRead starts a client that keeps a response until it is closed.
+func neverRead(t *testing.T, g *Gate, at int, value byte) {
+	r := newReader(g)
+	t.Cleanup(func() { r.Abort(nil) })
+	_, written := r.respond(at, value)
+	go func() {
+		<-r.closed
+		written()
+	}()
+}
+
+func TestEqualResponsesTakeLittleRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, began := turnGate(), time.Now()
-		for i := range 1000 {
-			newReader(g).respond(3, byte(i)) // as with a correlation id
+		g, began := bodyGate(), time.Now()
+		for i := range 55 {
+			neverRead(t, g, 3, byte(i)) // as with a correlation id
 		}
 		waited := time.Since(began)
 		time.Sleep(time.Minute)
-		if m := g.memory; waited > 0 || m.evicted.Load() > 0 || m.responses.Load() > largeBytes+1000*2*smallHead {
-			t.Errorf("clients waited %v, %d were closed, and the others hold %d bytes", waited, m.evicted.Load(), m.responses.Load())
+		if closed := g.memory.evicted.Load(); waited > 0 || closed > 0 {
+			t.Errorf("clients waited %v, and %d were closed", waited, closed)
 		}
 	})
 }
 
-func TestStalledReadersCannotKeepOldBodies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := turnGate()
-		for version := range 50 {
-			for range 20 { // each holds less than progressBytes of its body
-				r := newReader(g)
-				_, written := r.respond(largeBytes-1, byte(version))
-				defer r.Abort(nil)
-				go func() {
-					<-r.closed
-					written()
-				}()
+func TestStalledReadersOfSharedBodiesAreBounded(t *testing.T) {
+	for _, versions := range []int{1, 25} {
+		synctest.Test(t, func(t *testing.T) {
+			const clients = 500
+			g := bodyGate()
+			for i := range clients {
+				neverRead(t, g, bodyBytes-1, byte(i*versions/clients))
 			}
-		}
-		time.Sleep(time.Minute)
-		if held := g.memory.responses.Load(); held > responseLimit || held < responseLimit/4 {
-			t.Errorf("stalled readers hold %d bytes", held)
-		}
-	})
+			time.Sleep(time.Minute)
+			m := g.memory
+			if open := clients - m.evicted.Load(); m.responses.Load() > m.limits.Responses || open > 64 || open < 16 {
+				t.Errorf("%d versions: %d stalled readers hold %d bytes", versions, open, m.responses.Load())
+			}
+		})
+	}
 }

@@ -17,10 +17,10 @@
 // responses that are unsent or expected fit into their limit. The last one may overdraw it.
 //
 // Clients that read slowly or never must not stop the turns. Equal responses therefore share their memory
-// (bodies.go), so that a crowd which asks for the same takes the room of one client. While requests wait,
+// (bodies.go), so that a crowd which asks for the same pays only for its sockets. While requests wait,
 // the sweep closes stalled readers until those requests fit, or the readers hold half of the limit. It takes
 // stallTime to recognize them, so a sweep that finds no progress also begins one turn beyond the limit. The
-// newest requests get every second turn, and half of the limit.
+// newest requests get every second turn, and the others cannot take the last room from them.
 //
 // # Socket buffers
 //

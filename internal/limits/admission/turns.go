@@ -16,7 +16,7 @@ type turns struct {
 
 	mu          sync.Mutex // taken after Memory.mu
 	waiting     []*Turn    // the oldest first
-	nextEnd     end
+	lastEnd     end
 	held        [ends]int64 // the bytes of the turns that each end has had, reserved or unsent
 	builders    []*Turn     // whose handlers run
 	reserved    int64       // for responses that are not encoded yet
@@ -158,16 +158,19 @@ func (m *Memory) grantTurns() {
 		if m.responses.Load()+q.reserved > limit && q.unsent+q.reserved > limit/4 {
 			return
 		}
-		q.grant(q.next(limit))
+		q.grant(m.nextEnd())
 	}
 }
 
-// next alternates between the oldest waiter, so that none starves, and the newest, so that a request does not
-// wait for a crowd that came before it. An end that holds more than half of the limit is passed over. What a fast
-// reader returns thus stays with its end, and does not go to the slow readers of the other.
-func (q *turns) next(limit int64) end {
-	e := q.nextEnd
-	if q.held[e] > limit/2 && q.held[e.other()] <= limit/2 {
+// nextEnd alternates between the oldest waiter, so that none starves, and the newest, so that a request does not
+// wait for a crowd that came before it. An end that holds more than half of the limit does not get the last room.
+// What a fast reader returns thus stays with its end, and does not go to the slow readers of the other.
+// turns.mu is held.
+func (m *Memory) nextEnd() end {
+	q, limit := &m.turns, m.limits.Responses
+	e := q.lastEnd.other()
+	isLastRoom := m.responses.Load()+q.reserved+q.waiting[q.indexOf(e)].bytes > limit
+	if isLastRoom && q.held[e] > limit/2 && q.held[e.other()] <= limit/2 {
 		return e.other()
 	}
 	return e
@@ -185,7 +188,7 @@ func (q *turns) grant(e end) {
 	t := q.waiting[i]
 	t.end = e
 	q.waiting = slices.Delete(q.waiting, i, i+1)
-	q.nextEnd = e.other()
+	q.lastEnd = e
 	q.builders = append(q.builders, t)
 	q.reserved += t.bytes
 	q.held[e] += t.bytes
@@ -218,7 +221,7 @@ func (m *Memory) unblockTurns() {
 	defer q.mu.Unlock()
 	if len(q.waiting) > 0 && !q.hasAdvanced {
 		q.builders = nil
-		e := q.next(m.limits.Responses)
+		e := m.nextEnd()
 		if (m.responses.Load()+q.reserved+q.waiting[q.indexOf(e)].bytes)/2 <= m.limits.Responses {
 			q.grant(e)
 		}

@@ -229,3 +229,26 @@ func TestOnlyAsManyStalledReadersAreClosedAsOthersNeed(t *testing.T) {
 		expectIdle(t, g)
 	})
 }
+
+func TestStalledReadersDoNotCostTheOldestRequestItsTurn(t *testing.T) {
+	for _, e := range []end{oldest, newest} {
+		synctest.Test(t, func(t *testing.T) {
+			g := turnGate()
+			stalled := (&Turn{m: g.memory, end: e}).split(responseLimit * 6 / 10)
+			g.memory.responses.Add(stalled.bytes)
+			var clients sync.WaitGroup
+			for range 8 { // they keep both builders busy
+				clients.Go(func() {
+					for range 100 {
+						if waited := newReader(g).ask(LargeResponse, 0); waited > 20*time.Millisecond {
+							t.Errorf("a request waited %v", waited)
+						}
+					}
+				})
+			}
+			clients.Wait()
+			stalled.Written()
+			expectIdle(t, g)
+		})
+	}
+}
