@@ -208,6 +208,24 @@ func TestFastReadersPassACrowdThatReadsSlowly(t *testing.T) {
 func TestOnlyAsManyStalledReadersAreClosedAsOthersNeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := turnGate()
+		for range 8 { // they fill the limit
+			newReader(g).Queued(largeBytes)
+		}
+		time.Sleep(2 * stallTime)
+		newReader(g).AwaitTurn(0)
+		newReader(g).AwaitTurn(0)
+		go newReader(g).AwaitTurn(largeBytes) // waits behind those two builders
+		time.Sleep(sweepInterval + time.Millisecond)
+		if closed := g.memory.evicted.Load(); closed != 1 {
+			t.Errorf("%d readers were closed for one request", closed)
+		}
+		time.Sleep(time.Second) // for its turn
+	})
+}
+
+func TestStalledReadersLeaveRoomForShareFetches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := turnGate()
 		var stalled []*reader
 		var clients sync.WaitGroup
 		for range 16 { // twice the limit
