@@ -6,7 +6,9 @@ import (
 )
 
 // Reset implements env.Resetter.
-func (k *conn) Reset() {
+func (k *conn) Reset() { k.resetWith(syscall.ECONNRESET) }
+
+func (k *conn) resetWith(reason error) {
 	k.mu.Lock()
 	socket := k.socket
 	k.mu.Unlock()
@@ -16,5 +18,5 @@ func (k *conn) Reset() {
 	if tcp, ok := socket.(interface{ SetLinger(seconds int) error }); ok {
 		_ = tcp.SetLinger(0) // fails only if the connection is broken already
 	}
-	k.closeWith(syscall.ECONNRESET) // with a reason, TLS sends no close_notify, which the peer would read as EOF
+	k.closeWith(reason) // with a reason, TLS sends no close_notify, which the peer would read as EOF
 }

@@ -44,8 +44,18 @@ func (k *conn) reserve() bool {
 	return true
 }
 
-// Abort implements env.Controls.
-func (k *conn) Abort(reason error) { k.closeWith(reason) }
+// Abort implements env.Controls. It resets a connection in the middle of a write, because after a plain close the kernel
+// keeps the unsent bytes of a client that does not read for minutes.
+func (k *conn) Abort(reason error) {
+	k.mu.Lock()
+	isWriting := k.writing
+	k.mu.Unlock()
+	if isWriting {
+		k.resetWith(reason)
+		return
+	}
+	k.closeWith(reason)
+}
 
 // Flush implements env.Controls.
 func (k *conn) Flush() {
