@@ -57,7 +57,8 @@ func walk(t *testing.T, secured bool) {
 		}
 	}
 	w.run(1, w.block("Find the cause", 0))
-	w.run(1, w.block("Find the cause", 1))
+	w.block("Find the cause", 1) // a sample of the output, and no command
+	w.run(1, w.block("Find the cause", 2))
 	// This remedy and those of the runbooks must do no harm to a healthy cluster.
 	w.run(1, w.block("A partition has no leader", 0))
 	for i := range 2 {
