@@ -58,6 +58,12 @@ func (h *history) present() []record.Batch {
 	return slices.DeleteFunc(slices.Clone(h.content), func(b record.Batch) bool { return b.LastOffset() < first })
 }
 
+// endedInGap reports whether a crash has left a gap, and the first batch after an epoch had been written at end.
+func (h *history) endedInGap(epoch int32, end int64) bool {
+	i := slices.IndexFunc(h.written, func(b record.Batch) bool { return b.LeaderEpoch() > epoch })
+	return h.gaps && i >= 0 && h.written[i].BaseOffset() == end
+}
+
 // checkEpochs compares the leader epochs with those of the batches.
 func (h *history) checkEpochs(batches []record.Batch) {
 	last, lastOffset := int32(-1), int64(-1)
@@ -69,7 +75,7 @@ func (h *history) checkEpochs(batches []record.Batch) {
 			h.fail("the leader epoch at %d is said to be %d, it is %d", b.LastOffset(), got, b.LeaderEpoch())
 		}
 		if b.LeaderEpoch() != last && last >= 0 {
-			if e, end := h.l.EndOffsetForEpoch(last); e != last || end != b.BaseOffset() {
+			if e, end := h.l.EndOffsetForEpoch(last); e != last || (end != b.BaseOffset() && !h.endedInGap(last, end)) {
 				h.fail("epoch %d is said to end at %d (epoch %d), it ends at %d; the last offset is %d", last, end,
 					e, b.BaseOffset(), lastOffset)
 			}

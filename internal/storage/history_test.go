@@ -56,6 +56,7 @@ type history struct {
 	restarted bool           // the log was fully truncated since the last flush
 	unopened  int            // how often a disk error prevented opening the log
 	gaps      bool           // the producer state may cover missing batches
+	written   []record.Batch // the contents before the last crash, with the batches that it lost
 
 	openCrashes float64 // the probability of a power failure during opening
 	calm        bool    // only the caller causes crashes
@@ -404,6 +405,7 @@ func (h *history) accept(got []record.Batch) {
 	}
 	for _, b := range append([][]record.Batch{h.content, h.pending}, h.branches...) {
 		if content, ok := h.fits(got, b, first); ok {
+			h.written = slices.Clone(b)
 			h.start = min(h.start, h.l.EndOffset())
 			if h.restarted {
 				h.start = h.l.StartOffset()
