@@ -105,6 +105,9 @@ func TestAppendsWriteTheEpochsOnlyIfRecoveryNeedsThem(t *testing.T) {
 		{why: "a gap without starts", offset: 5, epoch: 1},
 		{why: "a gap with starts", offset: 9, epoch: 2, source: []checkpoint.EpochStart{{Epoch: 2, Start: 7}}, want: "0\n3\n0 0\n1 5\n2 7\n"},
 		{why: "a new leader rolls", offset: 10, epoch: 3, isFirst: true, want: "0\n3\n0 0\n1 5\n2 7\n"},
+		{why: "another epoch", offset: 11, epoch: 4, want: "0\n3\n0 0\n1 5\n2 7\n"},
+		{why: "the segment is full", offset: 12, epoch: 4, want: "0\n3\n0 0\n1 5\n2 7\n"},
+		{why: "a new leader rolls with earlier epochs unwritten", offset: 13, epoch: 5, isFirst: true, want: "0\n6\n0 0\n1 5\n2 7\n3 10\n4 11\n5 13\n"},
 	} {
 		if step.isFirst {
 			err = l.AssignEpochStart(step.epoch, step.offset)
@@ -116,7 +119,7 @@ func TestAppendsWriteTheEpochsOnlyIfRecoveryNeedsThem(t *testing.T) {
 			t.Errorf("%s: the file has %q, want %q; error %v", step.why, file, step.want, err)
 		}
 	}
-	if n := len(l.Segments()); n != 2 {
+	if n := len(l.Segments()); n != 3 {
 		t.Errorf("inconclusive: the log has %d segments", n)
 	}
 }

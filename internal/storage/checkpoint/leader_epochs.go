@@ -29,6 +29,8 @@ type LeaderEpochs struct {
 	mu      sync.RWMutex
 	entries []EpochStart
 	dirty   bool // the file is outdated
+	// lacksOnlyLatest says that the file was current when the latest epoch was added.
+	lacksOnlyLatest bool
 }
 
 // NewLeaderEpochs returns an empty list. If dirty is set, the next Flush writes the file even if no
@@ -104,11 +106,23 @@ func (c *LeaderEpochs) BeginFlush() (write func() error) {
 		err := env.WriteFileAtomic(c.fsys, c.path, data, 0o644)
 		if err != nil {
 			c.mu.Lock()
-			c.dirty = true
+			c.dirty, c.lacksOnlyLatest = true, false
 			c.mu.Unlock()
 		}
 		return err
 	}
+}
+
+// FlushAllButLatest is Flush, except that it writes nothing if the file lacks only the latest epoch.
+func (c *LeaderEpochs) FlushAllButLatest() error {
+	c.AwaitFlush()
+	c.mu.RLock()
+	isEnough := c.lacksOnlyLatest
+	c.mu.RUnlock()
+	if isEnough {
+		return nil
+	}
+	return c.Flush()
 }
 
 // AwaitFlush waits for a flush in progress.
@@ -137,6 +151,7 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 		c.entries = c.entries[:len(c.entries)-1]
 	}
 	c.entries = append(c.entries, EpochStart{epoch, start})
+	c.lacksOnlyLatest = !c.dirty
 	c.dirty = true
 	return true
 }
@@ -223,7 +238,7 @@ func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
-		dropped = true
+		dropped, c.lacksOnlyLatest = true, false
 		c.entries, c.dirty = c.entries[:n-1], true
 	}
 	return dropped
@@ -250,7 +265,7 @@ func (c *LeaderEpochs) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dirty = c.dirty || len(c.entries) > 0
-	c.entries = nil
+	c.entries, c.lacksOnlyLatest = nil, false
 }
 
 // All returns a copy of the entries.
@@ -270,4 +285,5 @@ func (c *LeaderEpochs) Replace(epochs []EpochStart) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entries, c.dirty = next.entries, true
+	c.lacksOnlyLatest = false
 }
