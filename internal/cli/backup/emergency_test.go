@@ -108,7 +108,8 @@ func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
 	out := s.run(line, 0)
 	third.Start()
 	s.settle()
-	s.run(s.advice(out, `run (ottla rebalance .* --execute)`)+" --bootstrap-server kafka-1:9092", 0)
+	rebalance := s.advice(out, `run (ottla rebalance .* --execute)`)
+	s.run(rebalance+" --bootstrap-server kafka-1:9092 --max-disk-use 100", 0) // the test's disk may be almost full
 	s.eventually(topicsLine+"--describe --topic copy", threeInSync)
 }
 

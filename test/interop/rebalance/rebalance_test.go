@@ -247,10 +247,13 @@ func (s *site) checkRecords(l *load) {
 	s.t.Logf("all %d acknowledged records are at their offsets", len(l.acked))
 }
 
+// anyDiskUse lets the tool plan moves although the test's disk may be almost full.
+const anyDiskUse = "--max-disk-use=100"
+
 // rebalance runs the tool three times. While it moves replicas, the first run loses its terminal, the
 // second is killed, and the third loses the active controller, which restarts.
 func (s *site) rebalance(args ...string) {
-	args = slices.Concat([]string{"rebalance", "--execute", "--batch-size", "16"}, args, s.asOperator)
+	args = slices.Concat([]string{"rebalance", "--execute", "--batch-size", "16", anyDiskUse}, args, s.asOperator)
 	var tool *servertest.Server
 	awaitMoves := func() {
 		s.await("moves to start", func() bool {
@@ -369,7 +372,7 @@ func TestFromThreeBrokersToSixAndBack(t *testing.T) {
 				if now := s.throttles(); len(before) != 2 || !slices.Equal(now, before) {
 					t.Errorf("the throttles are %q, and were %q", now, before)
 				}
-				if out := s.ottla("rebalance"); !strings.Contains(out, "nothing to move") {
+				if out := s.ottla("rebalance", anyDiskUse); !strings.Contains(out, "nothing to move") {
 					t.Errorf("a second plan:\n%s", out)
 				}
 			}
