@@ -17,6 +17,7 @@ const (
 	docs     = "../../docs/"
 	securing = "Secure the listeners"
 	ready    = "ottla ready server.properties --wait 80s"
+	machines = 7
 )
 
 var codeBlock = regexp.MustCompile("(?s)```\\w*\n(.*?)```")
@@ -65,14 +66,15 @@ func walk(t *testing.T, secured bool) {
 		w.run(1, w.block("Procedures", i))
 	}
 	for id := range w.blocks {
-		if !w.used[id] && id.heading != restoring && id.heading != "Create certificates" && (secured || id.heading != securing) {
+		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == "Create certificates"
+		if !w.used[id] && !hasOwnTest && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
 }
 
 func newWalkthrough(t *testing.T, secured bool) *walkthrough {
-	w := &walkthrough{site: newSite(t, 4), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	w := &walkthrough{site: newSite(t, machines), blocks: map[blockID]string{}, used: map[blockID]bool{}}
 	if w.secured = secured; secured {
 		w.issueCertificates()
 	}
@@ -115,7 +117,7 @@ func (w *walkthrough) issueCertificates() {
 	expiry := time.Now().AddDate(1, 0, 0)
 	ca, err := certs.NewAuthority(expiry)
 	check(w.t, err)
-	for id := 1; id <= 4; id++ {
+	for id := 1; id <= machines; id++ {
 		keyStore, err := ca.Issue(fmt.Sprint("kafka-", id), expiry, "127.0.0.1")
 		check(w.t, err)
 		check(w.t, os.WriteFile(w.path(id, "node.pem"), keyStore, 0o600))
@@ -183,11 +185,18 @@ func (w *walkthrough) rebuild(id int) {
 	w.run(id, w.block("Add a controller", 0))
 }
 
-func (w *walkthrough) addBroker() {
-	w.install(4, regexp.MustCompile(`,CONTROLLER://.*|,controller`).ReplaceAllString(w.properties(4), ""))
+// controllerParts matches what the file of a broker lacks, compared with that of a combined node.
+var controllerParts = regexp.MustCompile(`,CONTROLLER://[^,\n]*|,controller`)
+
+func (w *walkthrough) startBroker() {
+	w.install(4, controllerParts.ReplaceAllString(w.properties(4), ""))
 	w.run(4, w.block("Add a broker", 0))
 	w.start(4)
 	w.run(4, ready)
+}
+
+func (w *walkthrough) addBroker() {
+	w.startBroker()
 	w.run(1, w.block("Add a broker and fill it", 0))
 	for _, factor := range []string{"factor 4", "factor 3"} {
 		w.await(1, strings.ReplaceAll(w.block("Change a replication factor", 0), "factor 4", factor), "Done|nothing to move")
