@@ -400,6 +400,7 @@ func (w *traceWorld) cmdAlterPartition() {
 // cmdElect runs "elect [unclean] [type=n] [topic=t partitions=(0,1)]". The default is all topics.
 func (w *traceWorld) cmdElect() {
 	req := protocol.NewElectLeadersRequest()
+	req.TopicPartitions = nil // an empty list would select no partition
 	req.ElectionType = int8(w.num("type", 0))
 	if w.has("unclean") {
 		req.ElectionType = 1

@@ -131,19 +131,15 @@ func (c *traceCluster) run(verb string, args []string) {
 	case "delay":
 		each(func(id int32) { c.late = append(c.late, c.fetch(id)) })
 	case "deliver":
-		c.late[0]()
-		c.late = c.late[1:]
+		takeOldest(c.t, &c.late, "delayed response")()
 	case "step":
 		each(c.step)
 	case "decide":
-		c.requests[0](nil)
-		c.requests = c.requests[1:]
+		takeOldest(c.t, &c.requests, "proposal")(nil)
 	case "fail":
-		c.requests[0](kerr.UnknownServerError)
-		c.requests = c.requests[1:]
+		takeOldest(c.t, &c.requests, "proposal")(kerr.UnknownServerError)
 	case "respond":
-		c.responses[0]()
-		c.responses = c.responses[1:]
+		takeOldest(c.t, &c.responses, "response of the controller")()
 	case "publish":
 		each(c.publish)
 	case "fence":
@@ -171,6 +167,17 @@ func (c *traceCluster) run(verb string, args []string) {
 	default:
 		c.t.Fatalf("%s is no verb", verb)
 	}
+}
+
+// takeOldest removes the first message from a queue. It fails the trace if the queue is empty.
+func takeOldest[T any](t *testing.T, queue *[]T, kind string) T {
+	t.Helper()
+	if len(*queue) == 0 {
+		t.Fatalf("no %s is on its way, so the command has nothing to deliver", kind)
+	}
+	oldest := (*queue)[0]
+	*queue = (*queue)[1:]
+	return oldest
 }
 
 // start starts a broker on an empty disk.
