@@ -1,5 +1,5 @@
 // Package recovery lets one node continue alone after a majority of the voters is lost for good.
-// The node takes the longest surviving log, and appends the records that a sole voter would write
+// The node takes the most up-to-date surviving log, and appends the records that a sole voter would write
 // as leader of a new epoch. Other controllers then join as usual.
 //
 // Called by the recover tool, on the directories of stopped nodes. Never changes a log before
@@ -7,18 +7,18 @@
 //
 // # What survives
 //
-// A survivor is a node whose metadata directory still exists. The longest log is chosen as in an
-// election: by last epoch first, and then by end offset. It holds every record that any survivor
-// knew to be committed, for this reason:
+// A survivor is a node whose metadata directory still exists. The log is chosen as in an
+// election: by last epoch first, and then by end offset. The chosen log holds every record that any
+// survivor knew to be committed, for this reason:
 //
 // Suppose that the survivor learned of the commit from the leader of epoch T. A leader commits
 // records only together with a record of its own epoch, so the survivor's log has a record of epoch
-// T. The last epochs of the survivor's log and of the longest log are therefore at least T. If
-// these two epochs are equal, the shorter log is a prefix of the longer. If the longest log's epoch
+// T. The last epochs of the survivor's log and of the chosen log are therefore at least T. If
+// these two epochs are equal, the shorter log is a prefix of the longer. If the chosen log's epoch
 // is later, the leader of that epoch was elected by a majority and had all earlier committed
 // records (Raft, 5.4.3).
 //
-// Records that only the lost nodes had are lost, and the uncommitted tail of the longest log
+// Records that only the lost nodes had are lost, and the uncommitted tail of the chosen log
 // becomes committed.
 //
 // # If a lost voter returns

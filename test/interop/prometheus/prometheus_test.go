@@ -130,7 +130,7 @@ func TestPrometheus(t *testing.T) {
 	checkAlertNames(t, c)
 
 	// strimzi.txt has the names that Strimzi's Kafka and KRaft dashboards and alerts query, with the
-	// labels that they need. docs/metrics.md explains the two that it lacks.
+	// labels that they need. docs/metrics.md says which kinds of metrics Ottla lacks.
 	dashboard, strimzi := dashboardQueries(t), strings.Fields(read(t, "testdata/strimzi.txt"))
 	p.await(slices.Concat(dashboard, strimzi)...)
 	t.Logf("%d queries of the dashboard and %d names of Strimzi's return data", len(dashboard), len(strimzi))
