@@ -96,7 +96,7 @@ const (
 	// routinePause is the pause that ends a run of routine failures. A client that is stuck retries sooner.
 	routinePause = 15 * time.Second
 	// A run of routine failures is reported once it has gone on for routineFor, with one occasion in each routineGap on
-	// average. The elections of a rolling restart are shorter than the first, and further apart than the second.
+	// average. The elections of a rolling restart are shorter than routineFor, and further apart than routineGap.
 	routineFor, routineGap = 30 * time.Second, 4 * time.Second
 )
 

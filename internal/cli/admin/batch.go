@@ -191,7 +191,7 @@ func (n Node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		return resp, err
 	case ctx.Err() != nil:
 		return nil, err
-	case failure.Cause == Silent && failure.Sent && failure.api.viaController: // the controller may be at fault, so the node keeps its record
+	case failure.Cause == Silent && failure.Sent && failure.api.viaController: // the controller may be at fault, so this is no outage of the node
 		return nil, givenUp{err}
 	}
 	next := &nodeOutage{outage.since, time.Now(), *failure}

@@ -229,7 +229,7 @@ func (a *Client) Probe(ctx context.Context, address string) error {
 }
 
 func (a *Client) probeByMetadata(ctx context.Context, address string) error {
-	if len(a.Seeds) == 1 { // no other cluster can be in the list, so the tool's first request does as well
+	if len(a.Seeds) == 1 { // there are no clusters to compare, so the tool's first request can serve as the probe
 		return nil
 	}
 	cluster, err := clusterFromMetadata(ctx, a.At(address, cmp.Or(a.Hurry, a.Timeout)))

@@ -13,7 +13,7 @@ type effect int
 const (
 	// changesOnce is never sent again after it may have arrived. It is the effect of every API that is not listed below.
 	changesOnce effect = iota
-	// sets names the state that it wants, so that a second copy changes nothing more.
+	// sets is the effect of a request that names the state that it wants, so that a second copy changes nothing more.
 	sets
 	reads
 )

@@ -17,7 +17,7 @@ type links struct {
 	mu        sync.Mutex
 	byKey     map[linkKey]*link // nil once the client is closed
 	roundTrip time.Duration     // the shortest wait for the first byte of a connection
-	login     time.Duration     // the longest time from that byte until the connection took a request
+	login     time.Duration     // the longest time from a connection's first byte until it took a request
 	lastBulk  time.Time         // when a piece of a large response last arrived
 }
 
@@ -34,8 +34,8 @@ type link struct {
 	all    *links // whose mutex guards the times
 
 	heard      time.Time // when the node last sent a byte, or when its throttle ends
-	firstByte  time.Time // of a new connection; zero once that has brought a whole response
-	loginBegan time.Time // that time, while the connection is between its first response and its first request
+	firstByte  time.Time // when a new connection's first byte arrived; zero once its ApiVersions response is complete
+	loginBegan time.Time // takes over firstByte at that response; zero once the connection has taken a request
 }
 
 // linkContextKey passes a request's link to the dialer.

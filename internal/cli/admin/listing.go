@@ -68,7 +68,7 @@ func List[V any](ctx context.Context, a *Client, kind CoordinatorType, list func
 	}
 	var inventsIDs bool
 	var asking sync.WaitGroup
-	asksEarly := isAdmin || a.hasReachedOttla() // which audits no question about rights
+	asksEarly := isAdmin || a.hasReachedOttla() // Ottla does not log the question about rights as a denial
 	if asksEarly {
 		asking.Go(func() { inventsIDs = a.mayInventIDs(ctx, kind) }) // in the same round trip as the topic
 	}

@@ -110,8 +110,8 @@ func without(addresses, others []string) []string {
 	})
 }
 
-// usualSpelling resolves no name, because clusters behind one proxy share an IP address and a port, and differ only in
-// the host name of the TLS handshake.
+// usualSpelling returns an address in lower case, with localhost for 127.0.0.1 and ::1. It resolves no name, because
+// clusters behind one proxy share an IP address and a port, and differ only in the host name of the TLS handshake.
 func usualSpelling(address string) string {
 	host, port, _ := net.SplitHostPort(address) // an invalid address stays as it is
 	if host == "127.0.0.1" || host == "::1" {

@@ -39,8 +39,8 @@ func (a *Client) isAdmin(ctx context.Context) (bool, error) {
 	return a.rights&allRights == allRights, nil
 }
 
-// isPlainAdmin connects, and is isAdmin for a client without TLS or SASL, whose cluster hardly has an authorizer. It
-// does not ask a secured cluster, because Kafka may log the question as a denial.
+// isPlainAdmin connects, and calls isAdmin if the client has neither TLS nor SASL, because such a cluster rarely has an
+// authorizer. For a secured cluster it reports false without asking, because Kafka may log the question as a denial.
 func (a *Client) isPlainAdmin(ctx context.Context) (bool, error) {
 	if a.settings.Is("security.protocol", "PLAINTEXT") {
 		return a.isAdmin(ctx)

@@ -25,7 +25,7 @@ func checkVersion(req kmsg.Request) *Error {
 		return nil
 	}
 	defer req.SetVersion(negotiated)
-	versions := []int16{min(schema.Max, req.MaxVersion()), schema.Min} // which have the added fields, and the removed ones
+	versions := []int16{min(schema.Max, req.MaxVersion()), schema.Min} // the newest version has the added fields, and the oldest the removed ones
 	if req.Key() == protocol.KeyMetadata {
 		versions = append(versions, 10) // only versions 8 to 10 have IncludeClusterAuthorizedOperations
 	}
@@ -89,7 +89,7 @@ func clearOtherForm(message protocol.Request, req kmsg.Request) {
 		if hasBothForms {
 			m.GroupId, m.Groups = "", nil
 		}
-		if hasBothForms || r.Topics == nil { // which is franz-go's default, and no choice of the caller's
+		if hasBothForms || r.Topics == nil { // nil is franz-go's default, and no choice of the caller's
 			m.Topics = []protocol.OffsetFetchRequestTopic{}
 		}
 	case fencedIfKnown:

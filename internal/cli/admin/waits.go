@@ -50,7 +50,8 @@ func (a *Client) Stretch(wait time.Duration) time.Duration {
 	return min(a.Timeout, max(wait, a.links.stepTime()))
 }
 
-// stepTime also counts the logins that are still running, so that the first one is not cut short.
+// stepTime estimates how long one step of a command takes, from the measured round trip and the slowest login. It also
+// counts the logins that are still running, so that the first one is not cut short.
 func (all *links) stepTime() time.Duration {
 	all.mu.Lock()
 	defer all.mu.Unlock()

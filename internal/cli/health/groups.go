@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 )
 
-// explainedGroups is for how many of the worst groups the survey runs `explain group`.
+// explainedGroups is how many of the worst groups the survey explains, as `explain group` would.
 const explainedGroups = 3
 
 // surveyGroups asks each broker for the groups that it coordinates and that make no progress, and explains the worst.

@@ -18,7 +18,7 @@ import (
 const (
 	// The findings about clients that are printed in full: those that go on, and those that have ended.
 	maxOngoing, maxPast = 20, 5
-	// maxTitles bounds the further ones that go on, and are only named.
+	// maxTitles bounds the ongoing findings beyond maxOngoing, of which only the titles are printed.
 	maxTitles = 50
 	// maxRefusals bounds the rows that one finding carries for programs.
 	maxRefusals = 20
@@ -124,7 +124,7 @@ func (t *trouble) objects() string {
 		labelled("topic ", t.some(func(r Refusal) string { return quoted(r.Topic) })),
 		labelled("group ", t.some(func(r Refusal) string { return quoted(r.Group) })),
 	}
-	if t.first().Reason != condition.TransactionTimedOut { // who has named it
+	if t.first().Reason != condition.TransactionTimedOut { // the title of a timed-out transaction starts with its id, from t.who
 		parts = append(parts, labelled("transactional id ", t.some(func(r Refusal) string { return quoted(r.TransactionalID) })))
 	}
 	return labelled(" for ", strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), " and "))
