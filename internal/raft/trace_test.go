@@ -134,7 +134,7 @@ func (w *trace) step() string {
 			p.restart()
 		}
 		w.run(time.Millisecond)
-	case "recover": // 1 2: the first continues with the longest of these stopped nodes' logs
+	case "recover": // 1 2: the first continues with the most up-to-date of these stopped nodes' logs
 		w.recover(w.nodes())
 	case "newdisk": // 3: the node starts with another directory, formatted
 		for _, p := range w.nodes() {

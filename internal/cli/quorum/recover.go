@@ -41,7 +41,8 @@ metadata. Kafka has no such command, but it works on Apache Kafka's directories 
 
 Stop all nodes first, including the brokers: each has a copy of the metadata log, which may be longer
 than the surviving controllers'. Then run this on the chosen controller's machine, with its
-configuration. Each DIR is another node's metadata directory, or a copy of it. The longest log wins.
+configuration. Each DIR is another node's metadata directory, or a copy of it. As in an election,
+the log with the latest epoch wins, and among such logs the longest.
 Without --execute the command only prints its plan and what could be lost.
 
 Afterwards start this controller, then the other nodes. Lost controllers must not restart with their
@@ -179,7 +180,7 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 	}
 	_, err := fmt.Fprintf(w, `
 The voters are %s; %d of %d are here, and it takes %d to elect a leader.
-The longest log is that of node %d. It ends at offset %d, with a record of %s.
+The most up-to-date log is that of node %d. It ends at offset %d, with a record of %s.
 Kept: all of this log. If its last changes were not committed yet, they take effect too.
 Could be lost: %s.
 `, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend), atRisk)
