@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
@@ -14,7 +15,8 @@ import (
 const dedicating = "Move to dedicated controllers"
 
 // TestMoveToDedicatedControllers hands the quorum of a secured cluster from three combined nodes to
-// three new controllers. All brokers must then replicate a new topic, and the first record must remain.
+// three new controllers, and then stops the active one. All brokers must find its successor and
+// replicate a new topic, and the first record must remain.
 func TestMoveToDedicatedControllers(t *testing.T) {
 	thorough.Only(t)
 	t.Parallel()
@@ -49,6 +51,7 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 
 	w.await(1, "ottla cluster list-endpoints --bootstrap-controller kafka-5:9093", `^ID.*\n([567] .*\n){3}$`)
 	w.await(1, "ottla metadata-quorum describe --status", `CurrentVoters:([^{]*\{"id": [567],[^}]*\}){3}\]\nCurrentObservers:([^{]*\{"id": [1-4],[^}]*\}){4}`)
+	w.signal(syscall.SIGTERM, w.leaderAccordingTo(5))
 	w.run(1, "ottla topics --create --if-not-exists --topic after --replica-assignment 1:2:3:4")
 	w.run(1, "echo first-after | ottla console-producer --topic after")
 	w.await(1, w.block("Check replication", 0), `^$`)
@@ -59,6 +62,18 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 func (w *walkthrough) stopSafely(id int) {
 	w.run(id, strings.Replace(w.block("Restart a node", 0), "--id 2", fmt.Sprint("--id ", id), 1))
 	w.signal(syscall.SIGTERM, id)
+}
+
+// leaderAccordingTo returns the active controller that the voter on machine id has stored.
+func (w *walkthrough) leaderAccordingTo(id int) int {
+	var state struct {
+		LeaderID int `json:"leaderId"`
+	}
+	check(w.t, json.Unmarshal([]byte(w.file(id, "data/__cluster_metadata-0/quorum-state")), &state))
+	if w.servers[state.LeaderID] == nil {
+		w.t.Fatalf("kafka-%d names %d as its leader, which does not run", id, state.LeaderID)
+	}
+	return state.LeaderID
 }
 
 func (w *walkthrough) file(id int, name string) string {
