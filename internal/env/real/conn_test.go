@@ -166,10 +166,11 @@ func TestDoneIsNotCalledInsideSend(t *testing.T) {
 	e := New(Options{})
 	var mu sync.Mutex
 	var done sync.WaitGroup
-	client := collect{newEcho()}
+	const frames = 300
+	client := collect{&echo{got: make(chan []byte, frames), closed: make(chan error, 1)}} // the test reads no echo
 	l := listen(t, e, env.ListenOptions{}, newEcho())
 	c := e.Net().Dial(l.Addr(), env.DialOptions{}, client)
-	for i := range 300 {
+	for i := range frames {
 		done.Add(1)
 		mu.Lock()
 		c.Send(env.Outgoing{Parts: []env.Part{{Bytes: make([]byte, i*100)}}, Done: func() {
