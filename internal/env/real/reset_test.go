@@ -51,21 +51,7 @@ func TestResetSendsNoCloseNotify(t *testing.T) {
 }
 
 func TestAbortDropsWhatAClientHasNotRead(t *testing.T) {
-	accepted := make(chan *conn, 1)
-	l, err := New(Options{}).Net().Listen("127.0.0.1:0", env.ListenOptions{}, func(c env.Conn) env.Handler {
-		accepted <- c.(*conn)
-		return newEcho()
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	server := <-accepted
+	client, server := acceptedPair(t, env.ListenOptions{})
 	server.Send(env.Outgoing{Parts: []env.Part{{Bytes: make([]byte, 64<<20)}}})
 	if _, err := client.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
