@@ -1,6 +1,14 @@
 // Command bench runs a single node of Ottla beside one of Apache Kafka 4.4.0. The nodes take turns. It
-// prints their start time, memory, CPU time per GB, throughput, and the time of a topic creation and
-// of a tool. bench/README.md says what the numbers mean.
+// prints their start time, memory, CPU time per GB, throughput, and the time of a topic creation and of
+// a tool.
+//
+// Each round starts a node on an empty directory. On the last of them, the loads run three times before
+// they count.
+//
+//   - Start: from process start to a Metadata response that names a broker, polled every 2 ms.
+//   - Idle memory: once the server has settled after its start.
+//   - Topic creation: median of 40 sequential CreateTopics requests for one partition.
+//   - topics --list: the tool's whole run.
 package main
 
 import (

@@ -1,5 +1,24 @@
 // Command aged measures clusters with the history of a year beside a new one, and runs Apache Kafka
-// 4.4.0 on the same kind of files. bench/README.md says what the numbers mean.
+// 4.4.0 on the same kind of files.
+//
+// Three combined nodes with three replicas of everything. Ottla creates the topics, and a generator
+// writes the history that docs/performance.md lists into the stopped nodes' logs. new has a thousandth
+// of it. Kafka gets such files too, but no tiered topic, which would need a plugin. Retention is
+// checked every 5 s.
+//
+//   - Single node: it has only the metadata log, and starts three times.
+//   - Start and failover: until each coordinator partition serves its last group or transactional id.
+//     The failover kills the active controller's node. The start's CPU time runs until the nodes use
+//     less than a third of a core, for at most 20 s more.
+//   - Idle minute: after all clusters have started. It can include Ottla's first scrub.
+//   - Topics: the mean of 20, after 20 as a warm-up. Meanwhile one client produces and one commits,
+//     each every 10 ms.
+//   - Retention: the same clients, while all old segments of the producer's partition expire.
+//
+// A scrape or a page is the median of five requests, and the idle minute is scaled from -idle. A start
+// verifies the whole retained metadata log. The topics that the benchmark creates and deletes have no
+// committed offsets. Ottla's RSS falls after a start, as Go releases the memory used for loading;
+// -profiles shows the live heap.
 package main
 
 import (

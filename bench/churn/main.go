@@ -1,6 +1,12 @@
 // Command churn keeps a cluster with TLS, a mirror, a backup and the balancer busy with topics, groups
 // and connections that come and go, and with controller failovers. It fails if a record is lost, or if
 // a node's heap, goroutines or file descriptors do not return to their level.
+//
+// It is a check, which .ci/search runs. Three controllers and four brokers have TLS, the balancer, a
+// mirror and a backup. Each round creates a topic, freezes the active controller, waits for a move,
+// reads the topic in a new group, and deletes both. A producer writes throughout. The source, the
+// mirror and a restore must then have each of its records. Each node must be within 4 MiB of live heap,
+// 25 goroutines and 25 file descriptors of its level after four rounds.
 package main
 
 import (

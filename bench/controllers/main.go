@@ -1,6 +1,17 @@
-// Command controllers runs three controllers of Ottla beside three of Apache Kafka 4.4.0, with pretended brokers - registered and
-// heartbeating over the wire, without a process of their own - and grows the cluster to many partitions, so that only controllers work.
-// bench/README.md says what the numbers mean.
+// Command controllers runs three controllers of Ottla beside three of Apache Kafka 4.4.0, and grows the
+// cluster to many partitions.
+//
+// Three controllers, and three stub brokers that only register and heartbeat. Topics have 100
+// partitions with three replicas, and each request creates ten topics.
+//
+//   - Small change: median of 20 sequential creations of a one-partition topic.
+//   - Slowest heartbeat: of one broker, while another falls silent, is fenced and returns.
+//   - Failover and start: until the next topic is created.
+//   - -scale: two clusters, one ten times as large, with topics of 1,000 partitions. Small changes run
+//     2 ms apart while a broker that holds every partition is fenced. Memory is the active controller's
+//     RSS before that, and load time runs from the start of all three controllers to the next change.
+//
+// The slowest small change waits for the disk, which all three controllers share.
 package main
 
 import (

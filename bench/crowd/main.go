@@ -1,5 +1,45 @@
 // Command crowd measures what thousands of clients that arrive together cost one node of Ottla and of
-// Apache Kafka 4.4.0. bench/README.md says what the numbers mean.
+// Apache Kafka 4.4.0.
+//
+// The node is a broker and the leader of three controllers. The other two are Ottla's for both systems,
+// unless -only kafka is set. Ottla gets -memory as GOMEMLIMIT, and Kafka three quarters of that as its
+// heap. Each load gets a new cluster, and runs with a tenth of its clients and then with all of them. A
+// client is a goroutine with a connection of its own, and fails after 30 s without a response.
+//
+//	go run ./bench/crowd -only ottla -loads metadata -clients 400 -rounds 1    # without Kafka
+//
+// These are the -loads, with their numbers of clients:
+//
+//   - metadata (2,000): Each asks once for all of 2,000 topics with ten partitions and three replicas,
+//     with a receive buffer of 64 KiB.
+//   - fetch (5,000): Each makes ten fetches that wait 200 ms on four idle partitions, and asks for a
+//     session until it has one. Afterwards all -slots are taken, and eight connections compare refused
+//     fetches with plain ones.
+//   - consumer, classic (2,000): A group of that protocol starts on 2,000 partitions. Then its members
+//     are replaced in four waves, each once all have their share. Members heartbeat every 500 ms.
+//   - pattern (2,000): The same as consumer, by a regular expression that matches 20,000 topics.
+//   - login (5,000): Each connects with TLS 1.3 (X25519, ECDSA P-256), logs in with SCRAM-SHA-256, and
+//     asks for one topic.
+//   - share-small (200): A share group accepts 200 records of 200 bytes for each worker, from 100
+//     partitions. A batch has one record, and a fetch asks for ten.
+//   - share-large (200): The same with 5,000 records for each worker, in batches and fetches of 500.
+//
+// For all loads:
+//
+//   - Partitions of metadata and of the groups are on three stub brokers that only register and
+//     heartbeat, because Kafka needs an open file for each of its own.
+//   - The bystander is another process. Every 20 ms it writes one record, and asks the controller's
+//     listener to describe the quorum. It shares the cores with the crowd.
+//   - Elections and fencings are counted from the epoch of the quorum, and from the leader epochs of a
+//     partition on the node and of one on the stubs.
+//   - The output names each figure by its load and its number of clients, such as metadata, 200.
+//   - Kafka warms up with small crowds for metadata and pattern, because their large crowds overwhelm
+//     it. The large crowd of pattern keeps it busy for many minutes, so use -only ottla or -clients 200
+//     there.
+//   - Peak RSS starts from what the node has when a crowd arrives, which includes what earlier crowds
+//     have left.
+//   - Kafka first serves crowds for at least 20 s, but still compiles during the small crowds, whose
+//     ratios therefore flatter Ottla.
 package main
 
 import (

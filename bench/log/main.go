@@ -1,5 +1,14 @@
-// Command log compares what Ottla and Apache Kafka 4.4.0 do with the logs of one node: how long a start takes with many partitions, after a
-// stop in order and after kill -9, what memory it leaves behind, and how fast logs are compacted. bench/README.md says what the numbers mean.
+// Command log compares what Ottla and Apache Kafka 4.4.0 do with the logs of one node: how long a start
+// takes with many partitions, after a clean shutdown and after kill -9, what memory it leaves behind,
+// and how fast logs are compacted.
+//
+// One combined node with Kafka's defaults. Kafka keeps a file open per partition, so a limit of 20,000
+// open files allows about 19,000 partitions.
+//
+//   - Start: with one 1 KB record per partition, until ListOffsets succeeds for all of them.
+//   - Compaction: the same 16 KB batches for both, each key about four times. The time runs from the
+//     setting that allows cleaning to the cleaner's checkpoint; rates count bytes read. -mb must fill
+//     more than one segment of 32 MiB.
 package main
 
 import (

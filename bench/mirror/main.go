@@ -1,5 +1,41 @@
 // Command mirror measures a mirror of Apache Kafka 4.4.0 beside MirrorMaker 2 and a plain consumer, on
-// loopback and across a link with a delay. It needs root. bench/README.md says what the numbers mean.
+// loopback and across a link with a delay. It needs root.
+//
+// It runs on the simulated network of package zones, and has the same needs.
+//
+//	export MIRROR_MAKER_LIBS=$(test/interop/libs.sh mirror-maker)
+//	go run ./bench/mirror
+//
+// Each cluster is one node, so no figure includes replication. The source is Kafka with its defaults,
+// and the mirror has its defaults too. Topics have 24 partitions. An idempotent producer writes
+// uncompressed 1 KB records, in batches of 16 KiB for a backlog.
+//
+// The steps measure:
+//
+//   - loopback: A franz-go consumer that drops its records, the mirror and MirrorMaker 2 read the same
+//     -mb in turns. A rate runs from the first progress to the last record. MirrorMaker runs in
+//     dedicated mode with its defaults, but without heartbeats, and writes to an Ottla node of its own.
+//   - distance: At 80 ms: the mirror's rate for 144 MB, from the start of ottla mirror resume. The
+//     consumer's rate is what it reads from its socket in 4 s, after the first 2 MB.
+//   - lag: At 80 ms and 1,000 records/s: from when a record is due at the source's producer until a
+//     consumer beside the mirror has it.
+//   - groups: At 80 ms: -groups groups commit new offsets for all partitions for two windows, every 5 s
+//     or as often as the source allows. The highest ottla_mirror_group_offsets_age_seconds in three
+//     windows, including the first copy; then the time of plan --json, which must show every group's
+//     last offsets. With a short -window, they are not copied yet, and the step fails.
+//   - other: Runs only if -steps names it. This binary and that of -other copy the same -mb on
+//     loopback, and take turns at going first. The ratios are those within each round.
+//   - idle: The mean RSS and the CPU time of a node that mirrors -idle partitions, less those of a node
+//     that has the same as its own; also for a tenth of them. Topics have 100 partitions of one record.
+//     The source is Ottla, because Kafka needs an open file for each partition.
+//
+// The mirror's CPU time is that of the whole destination node, which fetches and stores the records. It
+// is compared with MirrorMaker's JVM and its destination node together, which do the same work, and
+// with that JVM alone. The source counts on neither side. The warm-up rounds print the JVM's CPU time;
+// on two cores it still falls after the default -warmup of a minute.
+//
+// The ages of group offsets include the first pass, which reads each offset twice. The memory of idle
+// is RSS shortly after the mirror has caught up, and varies by about half.
 package main
 
 import (

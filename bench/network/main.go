@@ -1,6 +1,51 @@
 // Command network measures replication and remote clients across links with a delay: Ottla with its
 // defaults beside Apache Kafka 4.4.0 with its defaults and tuned for the link. It needs root.
-// bench/README.md says what the numbers mean.
+//
+// It runs on the simulated network of package zones, and has the same needs. Three nodes, each a broker
+// and a controller with min.insync.replicas=2, run on three hosts of a simulated network; remote
+// clients run on a fourth. Broker 1 leads, unless a step spreads its partitions.
+//
+// The columns are these systems:
+//
+//   - Ottla, Kafka: Default settings. -set adds a setting to Ottla.
+//   - Tuned: Kafka with the largest send buffers that the kernel allows, autotuned receive buffers, and
+//     replica fetches of 16 MiB a partition.
+//   - Pinned: Ottla with the largest fixed buffers; only in the step clients.
+//   - Other1: The binary of -other.
+//
+// The steps measure:
+//
+//   - tcp: One connection that does nothing else, with the kernel's buffers and with the largest send
+//     buffer.
+//   - latency: Single 1 KB records without linger, from send to acknowledgement. The acks=all producer
+//     runs in the leader's zone. The unreplicated one runs in another zone, so both writes need one
+//     round trip.
+//   - throughput: One partition with RF 3 and acks=all. Four connections in the leader's zone each keep
+//     five 1 MB batches in flight.
+//   - catch-up: The growth of a new replica's files, after a reassignment without a throttle. A restart
+//     on an empty disk would measure a cold JVM.
+//   - clients: From another zone and with autotuned client sockets: one connection with five 1 MB
+//     batches in flight, and one that fetches 1 MB from each of 16 partitions.
+//   - loopback: All nodes on one host: their CPU time and the latency for 2,000 records/s on six
+//     partitions, and their CPU time for 1 MB batches. Fifteen and five short rounds; not Kafka.
+//   - small: At 10 ms: the nodes' CPU time for 10,000 records/s with acks=1 and no linger, on six
+//     partitions.
+//   - stall: At 20 ms: the leader's peak RSS and socket memory while -mb are written with acks=1, with
+//     a frozen follower and without. Then its socket memory for 1,000 consumers that never read.
+//   - journal: 1,000 records/s from another zone to 300 partitions with spread leaders, without and
+//     with flush.messages=1. An fsync takes 3 ms, and Ottla has its journal on.
+//   - soak: Ottla at 80 ms with 1% loss and 100 Mbit/s on each link. Six producers write with acks=all
+//     as fast as they can, and consumers check every record on its leader; the followers' logs are not
+//     compared. Elections are counted from epochs, fencings and demotions from the logs.
+//
+// A transfer is measured for -window or -mb, whichever ends first, after a lead-in of 200 ms plus 20
+// round trips or half of -mb. Its client repeats one encoded request, so it needs little CPU time. When
+// the delay changes, all connections are reset, because TCP would keep its old estimates.
+//
+// The rate with RF 3 is from four connections. Kafka handles one request of each at a time, so it has 4
+// MB in flight and Ottla up to 20 MB. Ottla can exceed plain TCP because it gives a busy connection a
+// larger send buffer than autotuning does. Rates at 2 ms vary so widely on two cores that one can
+// exceed the rate without delay.
 package main
 
 import (

@@ -1,6 +1,26 @@
 // Command outages makes one replica sick in many ways, in a cluster of Ottla and then of Apache Kafka
 // 4.4.0. It prints the seconds without writes and the records lost. It needs root on Linux, because
 // each node gets a network namespace and some get a disk of their own.
+//
+// Each case gets a new cluster of three brokers and their controllers. For the published figures
+// several faults ran side by side, most of Kafka's with JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 to
+// shorten its starts. The two systems' figures come from separate runs.
+//
+//   - Seconds without writes: the longest time without an acknowledgement, for one franz-go producer
+//     with the Java client's timeouts.
+//   - Records lost or wrong: what a new read_committed consumer still lacks, or should not see, after
+//     45 s of retries, once the sick broker has been asked to lead. With -reopen, Kafka then starts on
+//     its directory and the check repeats.
+//   - Slow link: tc limits each broker to 20 Mbit/s towards the others, while one leader takes 48 MB
+//     with acks=1 on 12 partitions.
+//   - Returns: of two brokers, the follower is killed with one record uncommitted. The time runs from
+//     its unfencing, for at most 60 s.
+//   - Rebalance and cuts: on such links, topics with one, two and three replicas spread to a fourth
+//     broker under acks=all. They then take acks=1 bursts through ten cuts, and a Java consumer must
+//     read every acknowledged record.
+//   - Missed deletions: settings that make 20 s stand for two days, with ottla.compaction.hold.ms=5000.
+//   - Costs: medians of five rounds with the mechanism on and off in turns. The scrub's load is 1,000
+//     records/s.
 package main
 
 import (

@@ -1,5 +1,41 @@
 // Command slowness runs the producers of five client libraries against slow and stalled followers and a
-// quota, beside Apache Kafka, and counts what goes wrong besides the speed. bench/README.md has the method.
+// quota, beside Apache Kafka, and counts what goes wrong besides the speed.
+//
+// It runs on the simulated network of package zones, and has the same needs. Its clients need Java,
+// Python and Node:
+//
+//	pip install confluent-kafka==2.16.2
+//	npm install --prefix /tmp/kafkajs kafkajs@2.2.4
+//	NODE_PATH=/tmp/kafkajs/node_modules go run ./bench/slowness
+//
+// Each bottleneck gets a cluster, and all clusters of both systems run at once. On two cores, name one
+// bottleneck at a time, give stall at most three clients, and set
+// JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1. Kafka's leader has Ottla followers, which replicate by
+// Fetch, because a JVM for each would exhaust a small machine. The clients are Java, librdkafka,
+// sarama, kafka-go and KafkaJS, with their defaults and acks=all. Only Java is idempotent. Each library
+// writes to a partition of its own, which gets the bottleneck's whole rate.
+//
+// Each of -bottlenecks is listed with its replicas and min ISR, its bottleneck, and the load of each
+// library:
+//
+//   - follower (3, 2): 1 MB/s to one follower. 4 producers offer 2 MB/s in all for 110 s, in records of
+//     10 kB.
+//   - bystander (3, 2): The same bottleneck. 50 producers offer 1.25 MB/s in all for 100 s, in records
+//     of 10 kB. A franz-go producer times one small write after another.
+//   - stall (3, 2): The link to one follower stalls for 28 s, and its heartbeats go on. 80 producers
+//     each write one record of 20 kB a second, for 35 s.
+//   - overload (2, 2): 2 MB/s to the follower. 50 producers offer 5 MB/s in all for up to 200 s, in
+//     records of 100 kB.
+//   - link (2, 1): 2 MB/s to the follower. 1 or 50 producers fill their buffers with records of 4 kB,
+//     and then offer twice the bottleneck's rate.
+//   - disk (2, 1): The follower's disk takes 5 MB/s. The load is that of link.
+//   - quota (1, 1): A producer quota of 100 kB/s. The load is that of link.
+//
+// A record that has no result at the end of -duration counts as neither acknowledged nor failed. Its
+// retries are still in the client too, so a run that ends under load undercounts the duplicates. The
+// rate is the size of the slowest replica at the end, divided by the time. The ISR is polled once a
+// second, which can miss a brief shrink. Duplicates and reordered records are counted by key in the
+// leader's segments.
 package main
 
 import (

@@ -1,5 +1,10 @@
 // Command state measures how many offsets and transactional ids small nodes hold, and what reading and
-// committing offsets costs, on Ottla and on Apache Kafka 4.4.0. bench/README.md says what the numbers mean.
+// committing offsets costs, on Ottla and on Apache Kafka 4.4.0.
+//
+// Ottla gets its memory as GOMEMLIMIT, and Kafka three quarters of that as its heap. The coordinators'
+// topics have six partitions. A group commits 50 offsets. An id has about 36 bytes, and gets a producer
+// id; with -write it also commits one record. The count stops at the first request that is refused for
+// 5 s. CPU time is that of one node, under eight connections, in five turns.
 package main
 
 import (

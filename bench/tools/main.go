@@ -1,4 +1,10 @@
 // Command tools measures Ottla's tools, Kafka's tools and plain kadm against one large, distant Ottla cluster.
+//
+// All tools ask one Ottla cluster, whose four nodes have GOMEMLIMIT=512MiB. Topics are empty, and each
+// group has offsets for two. A relay delays each connection and response, without a limit on bandwidth.
+// Round trips are the longest chain in which each began after the one before had ended, connecting
+// included. A tool's time includes its start, and its output must name every item. kadm runs in the
+// benchmark's process.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Package striped spreads a counter or a read lock over several cache lines, so that the cores of a large
-// server do not all write to one. docs/performance.md gives the reasons.
+// server do not all write to one. ARCHITECTURE.md gives the reasons.
 //
 // Called on the data path, from any goroutine.
 //
