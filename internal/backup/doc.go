@@ -5,7 +5,7 @@
 // verification and expiry.
 //
 // Never changes the cluster, never overwrites or deletes an object of a checkpoint, and keeps no state
-// outside the store. docs/design/10-backups.md lists the hazards.
+// outside the store. README.md lists the hazards.
 //
 // A restore's mirror does not probe a broker that is down, although that broker may run Kafka. The
 // controller checks it when it registers again. If a Kafka broker returns without a restart, it cannot
