@@ -9,6 +9,9 @@
 //   - Idle memory: once the server has settled after its start.
 //   - Topic creation: median of 40 sequential CreateTopics requests for one partition.
 //   - topics --list: the tool's whole run.
+//
+// Most of an idle Ottla node's RSS is pages of the binary. The console's html/template adds to the
+// binary, because it keeps the linker from removing unused methods.
 package main
 
 import (

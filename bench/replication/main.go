@@ -21,35 +21,37 @@
 // step without a figure. A step that runs several times, by -rounds or because it is named again, gives
 // a median and a range. Topics stay until the end of a run, so name partitions, wide or replicas last.
 //
-//		go run ./bench/replication -only ottla -seconds 4 -steps floor,calls    # one minute, without Kafka
+//	go run ./bench/replication -only ottla -seconds 4 -steps floor,calls    # one minute, without Kafka
 //
-//	  - keyed: That load at 2,000, 300 and 100 records/s.
-//	  - floor: That load at 300 and 2,000 records/s. Right before Ottla's turn, three bare relays of
-//	    package floor take as many records.
-//	  - calls: System calls per record of that load and of the relays, and the allocations of Ottla's
-//	    brokers. It needs root and a mounted tracefs.
-//	  - written: The brokers' RSS without traffic, and after ten records to each of -idle partitions.
-//	  - ceiling: The highest rate with a p99 under 100 ms, by doubling and two bisections. Each rate runs
-//	    for a quarter of -seconds, at least 3 s. A rate that fails while doubling gets a second try.
-//	  - flush-ceiling: The same with flush.messages=1.
-//	  - java: The load from Kafka's Java clients, at 300 records/s.
-//	  - fanout: 50 consumers that each read every record, at 300 records/s.
-//	  - flush: The load without and with flush.messages=1, on 30 and on 300 partitions.
-//	  - spikes: The same on 30 partitions, beside a bare loop that overwrites and fsyncs 4 KiB on the
-//	    same disk every 10 ms.
-//	  - retention: Each partition rolls and deletes a segment every few seconds. Retention is checked
-//	    every second throughout such a run.
-//	  - partitions: The load without and with -idle idle partitions, at 2,000 and 100 records/s.
-//	  - wide: The load on 3,000 partitions.
-//	  - replicas: Two idle minutes of a broker that leads half of -replicas and follows the rest. The
-//	    retention check, every five minutes, may fall outside them.
-//	  - rebalance: The p99 of 500 single 1 KB records/s with acks=all, before and while ottla rebalance
-//	    fills a fourth broker at its default throttle. The cluster holds -mb. A later round first empties
-//	    that broker again.
-//	  - copy: 1 MB Produce requests to one replica, in turns with a process that only reads them and
-//	    writes them to a file; median of five.
+// The steps measure:
 //
-// Two results mislead. In wide, the client scans all partitions for each request and takes one of two
+//   - keyed: That load at 2,000, 300 and 100 records/s.
+//   - floor: That load at 300 and 2,000 records/s. Right before Ottla's turn, three bare relays of
+//     package floor take as many records.
+//   - calls: System calls per record of that load and of the relays, and the allocations of Ottla's
+//     brokers. It needs root and a mounted tracefs.
+//   - written: The brokers' RSS without traffic, and after ten records to each of -idle partitions.
+//   - ceiling: The highest rate with a p99 under 100 ms, by doubling and two bisections. Each rate runs
+//     for a quarter of -seconds, at least 3 s. A rate that fails while doubling gets a second try.
+//   - flush-ceiling: The same with flush.messages=1.
+//   - java: The load from Kafka's Java clients, at 300 records/s.
+//   - fanout: 50 consumers that each read every record, at 300 records/s.
+//   - flush: The load without and with flush.messages=1, on 30 and on 300 partitions.
+//   - spikes: The same on 30 partitions, beside a bare loop that overwrites and fsyncs 4 KiB on the
+//     same disk every 10 ms.
+//   - retention: Each partition rolls and deletes a segment every few seconds. Retention is checked
+//     every second throughout such a run.
+//   - partitions: The load without and with -idle idle partitions, at 2,000 and 100 records/s.
+//   - wide: The load on 3,000 partitions.
+//   - replicas: Two idle minutes of a broker that leads half of -replicas and follows the rest. The
+//     retention check, every five minutes, may fall outside them.
+//   - rebalance: The p99 of 500 single 1 KB records/s with acks=all, before and while ottla rebalance
+//     fills a fourth broker at its default throttle. The cluster holds -mb. A later round first empties
+//     that broker again.
+//   - copy: 1 MB Produce requests to one replica, in turns with a process that only reads them and
+//     writes them to a file; median of five.
+//
+// Two steps need care. In wide, the client scans all partitions for each request and takes one of two
 // cores, which raises the p99 without any cost to the brokers. In copy, page faults can take half of
 // the time on both sides, which moves the ratio towards 1.
 package main
