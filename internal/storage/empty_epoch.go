@@ -25,7 +25,7 @@ func (ld *loader) keepEmptyEpoch() (lostEpochs bool) {
 func (l *Log) DropEmptyEpoch() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.loaded.keptEmptyEpoch && l.start.Load() < l.views.published.end && l.epochs.TruncateEnd(l.views.published.end) && l.host.onDirty != nil {
+	if l.loaded.keptEmptyEpoch && l.start.Load() < l.views.published.end && l.epochs.TruncateEnd(l.views.published.end) {
 		l.host.onDirty(l)
 	}
 	l.loaded.keptEmptyEpoch = false

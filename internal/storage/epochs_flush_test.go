@@ -135,7 +135,8 @@ type recoveredLog struct {
 
 func recoverAfterKill(t *testing.T, seed uint64, n int) *recoveredLog {
 	t.Helper()
-	r := &recoveredLog{node: sim.NewWorld(seed, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
+	world := sim.NewWorld(seed, sim.Options{})
+	r := &recoveredLog{node: world.NewNode("n"), batch: someBatch(t, []byte("value"))}
 	err := errors.Join(r.node.FS().MkdirAll("/t-0", 0o755), r.node.FS().SyncDir("/"))
 	r.open(t, r.node)
 	err = errors.Join(err, r.append(0, 0), r.Flush(), r.append(1, 1))
@@ -143,7 +144,8 @@ func recoverAfterKill(t *testing.T, seed uint64, n int) *recoveredLog {
 		t.Fatal(err)
 	}
 	r.node.KillAfter(n)
-	_ = r.FlushEpochs()
+	r.node.Do("flush", func() { _ = r.FlushEpochs() }) // only an event of the node can be cut short
+	world.RunFor(time.Second)
 	r.wasCut = !r.node.Alive()
 	r.node.KillAfter(0)
 	r.node.Kill()
@@ -178,12 +180,41 @@ func TestARollAfterRecoveryDoesNotRewriteUnchangedEpochs(t *testing.T) {
 	}
 }
 
+// After a crash, a replica may lead, follow and lead again before the first write.
+func TestARollDoesNotWriteEpochsThatHaveNoRecords(t *testing.T) {
+	r := recoverAfterKill(t, 1, 0)
+	hook := &renameHook{FS: r.node.FS()}
+	r.open(t, renameHookEnv{r.node, hook})
+	hook.before = func() error { return errors.New("the epochs are written") }
+	err := errors.Join(r.AssignEpochStart(2, 2), r.AssignEpochStart(4, 2), r.append(2, 4))
+	if err != nil || len(r.Segments()) != 2 {
+		t.Errorf("the append leaves %d segments: %v", len(r.Segments()), err)
+	}
+}
+
+func TestRecoveredEpochsAreWrittenBeforeARollNeedsThem(t *testing.T) {
+	for killedAt, wantAsked := range map[int]bool{0: false, 1: true} {
+		r := recoverAfterKill(t, 1, killedAt)
+		isAsked := false
+		l, err := storage.OpenLog(r.node, storage.LogOptions{Dir: "/t-0", OnDirty: func(*storage.Log) { isAsked = true }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if l.Claim(storage.LogConfig{}); isAsked != wantAsked {
+			t.Errorf("killed at operation %d of the file's write: the log asks for a write: %v", killedAt, isAsked)
+		}
+	}
+}
+
 // A power cut keeps the new segment, and loses the only record of epoch 1 before it.
 func TestARollAfterRecoveryMakesTheEpochsDurable(t *testing.T) {
 	for n, wasCut := 1, true; wasCut; n++ {
 		for seed := range uint64(60) {
 			r := recoverAfterKill(t, seed, n)
 			wasCut = r.wasCut
+			if n == 1 && !wasCut {
+				t.Fatal("inconclusive: the process was not killed")
+			}
 			r.open(t, r.node)
 			if err := r.append(2, 2); err != nil {
 				t.Fatal(err)

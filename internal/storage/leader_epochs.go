@@ -39,7 +39,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 
 // assignEpoch adds a leader epoch in memory; FlushEpochs writes it to disk later. mu is held.
 func (l *Log) assignEpoch(epoch int32, offset int64) {
-	if l.epochs.Assign(epoch, offset) && l.host.onDirty != nil {
+	if l.epochs.Assign(epoch, offset) {
 		l.host.onDirty(l)
 	}
 }

@@ -87,6 +87,9 @@ type LogOptions struct {
 // OpenLog opens the log in a directory, which may be empty. It fails with an I/O error, or with a
 // *DamageError if data that should be durable is damaged.
 func OpenLog(e env.Env, o LogOptions) (*Log, error) {
+	if o.OnDirty == nil {
+		o.OnDirty = func(*Log) {}
+	}
 	l := &Log{
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,

@@ -39,9 +39,7 @@ func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	l.start.Store(offset)
 	l.removals.startMoved.Store(l.loaded.checksStart)
 	l.epochs.TruncateStart(offset)
-	if l.host.onDirty != nil {
-		l.host.onDirty(l)
-	}
+	l.host.onDirty(l)
 	return nil
 }
 

@@ -33,18 +33,18 @@ func (l *Log) maybeRoll(b record.Batch, nowMs int64, cfg *LogConfig) error {
 			return err
 		}
 	}
-	// A power cut can keep the new segment and lose the end of this one. Only the file then knows the epochs there. The
-	// epoch of a new leader's first write need not be in the file, because the new segment shows where it begins.
-	flush := l.epochs.Flush
-	if l.epochs.AtLocked(v.end-1) != l.epochs.LatestLocked() {
-		flush = l.epochs.FlushAllButLatest
-	}
-	if err := flush(); err != nil {
-		return err
-	}
 	// Start the new segment at the batch's base offset, which may be above the log end offset. The
 	// leader of a compacted log may skip more offsets than one segment can span.
-	return l.roll(max(v.end, b.BaseOffset()), nowMs, cfg)
+	base := max(v.end, b.BaseOffset())
+	// A power cut can keep the new segment and lose the end of this one. Only the file then knows the epochs there. The
+	// epoch of a new leader's first write need not be in the file, because the new segment shows where it begins.
+	l.epochs.AwaitFlush()
+	if l.epochs.IsStaleBelow(base) {
+		if err := l.epochs.Flush(); err != nil {
+			return err
+		}
+	}
+	return l.roll(base, nowMs, cfg)
 }
 
 // ensureActiveScanned scans the active segment before the first append after loading, and checks

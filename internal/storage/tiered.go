@@ -246,9 +246,7 @@ func (l *Log) configure(cfg LogConfig) {
 		l.tier.copied.Store(-1)
 		l.start.Store(l.LocalStartOffset())
 		l.epochs.TruncateStart(l.start.Load())
-		if l.host.onDirty != nil {
-			l.host.onDirty(l)
-		}
+		l.host.onDirty(l)
 	}
 }
 

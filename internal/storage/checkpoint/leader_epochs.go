@@ -29,8 +29,8 @@ type LeaderEpochs struct {
 	mu      sync.RWMutex
 	entries []EpochStart
 	dirty   bool // the file is outdated
-	// lacksOnlyLatest says that the file was current when the latest epoch was added.
-	lacksOnlyLatest bool
+	// staleFrom is the lowest offset to which an outdated file may give a wrong epoch.
+	staleFrom int64
 }
 
 // NewLeaderEpochs returns an empty list. If dirty is set, the next Flush writes the file even if no
@@ -106,23 +106,26 @@ func (c *LeaderEpochs) BeginFlush() (write func() error) {
 		err := env.WriteFileAtomic(c.fsys, c.path, data, 0o644)
 		if err != nil {
 			c.mu.Lock()
-			c.dirty, c.lacksOnlyLatest = true, false
+			c.outdate(0)
 			c.mu.Unlock()
 		}
 		return err
 	}
 }
 
-// FlushAllButLatest is Flush, except that it writes nothing if the file lacks only the latest epoch.
-func (c *LeaderEpochs) FlushAllButLatest() error {
-	c.AwaitFlush()
-	c.mu.RLock()
-	isEnough := c.lacksOnlyLatest
-	c.mu.RUnlock()
-	if isEnough {
-		return nil
+// outdate notes a change to the epochs of the offsets from offset on. mu is held.
+func (c *LeaderEpochs) outdate(offset int64) {
+	if !c.dirty || offset < c.staleFrom {
+		c.staleFrom = offset
 	}
-	return c.Flush()
+	c.dirty = true
+}
+
+// IsStaleBelow reports whether the file may have a wrong epoch for an offset below offset.
+func (c *LeaderEpochs) IsStaleBelow(offset int64) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.dirty && c.staleFrom < offset
 }
 
 // SkipFlushIfEqual spares the next flush if the entries are the stored ones again, and reports whether it has.
@@ -160,10 +163,10 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 			break
 		}
 		c.entries = c.entries[:len(c.entries)-1]
+		c.outdate(last.Start)
 	}
 	c.entries = append(c.entries, EpochStart{epoch, start})
-	c.lacksOnlyLatest = !c.dirty
-	c.dirty = true
+	c.outdate(start)
 	return true
 }
 
@@ -249,8 +252,8 @@ func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
-		dropped, c.lacksOnlyLatest = true, false
-		c.entries, c.dirty = c.entries[:n-1], true
+		c.outdate(c.entries[n-1].Start)
+		c.entries, dropped = c.entries[:n-1], true
 	}
 	return dropped
 }
@@ -268,16 +271,12 @@ func (c *LeaderEpochs) TruncateStart(offset int64) {
 		return
 	}
 	c.entries = slices.Clone(c.entries[n-1:])
-	c.entries[0].Start, c.dirty = offset, true
+	c.entries[0].Start = offset
+	c.outdate(math.MaxInt64) // the file only has more than the log needs
 }
 
 // Clear drops all entries.
-func (c *LeaderEpochs) Clear() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.dirty = c.dirty || len(c.entries) > 0
-	c.entries, c.lacksOnlyLatest = nil, false
-}
+func (c *LeaderEpochs) Clear() { c.TruncateEnd(0) }
 
 // All returns a copy of the entries.
 func (c *LeaderEpochs) All() []EpochStart {
@@ -295,6 +294,6 @@ func (c *LeaderEpochs) Replace(epochs []EpochStart) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.entries, c.dirty = next.entries, true
-	c.lacksOnlyLatest = false
+	c.entries = next.entries
+	c.outdate(0)
 }
