@@ -212,9 +212,6 @@ func (b *Broker) Image() *image.Image { return b.img.Load() }
 // ID returns the node id.
 func (b *Broker) ID() int32 { return b.id }
 
-// ClusterID returns the cluster id.
-func (b *Broker) ClusterID() string { return b.clusterID }
-
 // Epoch returns the broker epoch of the latest registration, or -1 before the first.
 func (b *Broker) Epoch() int64 { return b.lifecycle.Epoch() }
 

@@ -50,13 +50,13 @@ func (t Topic) Lookup(key string) (string, bool) {
 	for _, s := range synonyms { // a stronger key that is given wins over a weaker one's default
 		if t.Layers.Given(s.NodeKey) {
 			if v, ok := t.Layers.Lookup(s.NodeKey); ok {
-				return multiply(v, s.Multiplier), true
+				return s.Convert(v), true
 			}
 		}
 	}
 	for _, s := range synonyms {
 		if v, ok := t.Layers.Node.Lookup(s.NodeKey); ok {
-			return multiply(v, s.Multiplier), true
+			return s.Convert(v), true
 		}
 	}
 	d := Lookup(ScopeTopic, key)
@@ -75,8 +75,9 @@ func canonicalTopicValue(key, stored string) string {
 	return Trim(stored)
 }
 
-func multiply(v string, factor int64) string {
-	if factor == 1 {
+// Convert turns a value of the node setting, such as log.retention.hours, into the topic setting's unit.
+func (s Synonym) Convert(v string) string {
+	if s.Multiplier == 1 {
 		return v
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
@@ -86,7 +87,7 @@ func multiply(v string, factor int64) string {
 	if n < 0 { // -1 hours is no limit, not minus an hour
 		return "-1"
 	}
-	return strconv.FormatInt(n*factor, 10)
+	return strconv.FormatInt(n*s.Multiplier, 10)
 }
 
 // String returns the text of a topic setting.

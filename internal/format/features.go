@@ -3,6 +3,7 @@ package format
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,7 +45,7 @@ func (o *Options) levels() (metadata.Version, map[string]int16, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	for _, name := range sortedKeys(o.Features) {
+	for _, name := range slices.Sorted(maps.Keys(o.Features)) {
 		if metadata.LookupFeature(name) == nil {
 			return 0, nil, fmt.Errorf("feature %s is unknown; use one of %s", name, strings.Join(otherFeatures(), ", "))
 		}
@@ -101,15 +102,6 @@ func otherFeatures() []string {
 		if f.Name != metadata.FeatureMetadata {
 			names = append(names, f.Name)
 		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-func sortedKeys(m map[string]int16) []string {
-	var names []string
-	for name := range m {
-		names = append(names, name)
 	}
 	slices.Sort(names)
 	return names

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -23,6 +24,9 @@ type Endpoint struct {
 	Port             uint16
 	SecurityProtocol int16
 }
+
+// Address returns host:port.
+func (e Endpoint) Address() string { return config.HostPort{Host: e.Host, Port: int(e.Port)}.String() }
 
 // FeatureRange is the range of a feature's levels that a node supports.
 type FeatureRange struct {
@@ -109,6 +113,16 @@ func (c *Cluster) Controllers() iter.Seq[*Controller] {
 // Endpoint returns the broker's endpoint for a listener, and whether it has one.
 func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
 	return findEndpoint(b.Endpoints, listener)
+}
+
+// BrokerAddress returns a broker's host:port for a listener, or "" if the metadata has none. A fenced broker has one too.
+func (c *Cluster) BrokerAddress(id int32, listener string) string {
+	if b := c.Broker(id); b != nil {
+		if e, ok := b.Endpoint(listener); ok {
+			return e.Address()
+		}
+	}
+	return ""
 }
 
 // Endpoint returns the controller's endpoint for a listener, and whether it has one.

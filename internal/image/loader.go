@@ -3,7 +3,6 @@ package image
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +36,7 @@ type Loader struct {
 	epoch      int32
 	appendTime int64
 
-	// The batches, bytes and replay time since the current image, for the next Manifest.
+	// The batches, bytes and replay time since the current image.
 	batches int
 	bytes   int64
 	elapsed time.Duration
@@ -85,17 +84,6 @@ func (l *Loader) AddPublisher(publishers ...Publisher) {
 	})
 }
 
-// RemovePublisher removes a publisher. done, if not nil, runs after the publisher's last call.
-func (l *Loader) RemovePublisher(p Publisher, done func()) {
-	l.queue.Post("remove publisher", func() {
-		isP := func(o Publisher) bool { return o == p }
-		l.uninitialized, l.publishers = slices.DeleteFunc(l.uninitialized, isP), slices.DeleteFunc(l.publishers, isP)
-		if done != nil {
-			done()
-		}
-	})
-}
-
 // Close stops the loader after it has processed the queued events. done may be nil.
 func (l *Loader) Close(done func()) { l.queue.Close(done) }
 
@@ -121,7 +109,7 @@ func (l *Loader) Reannounce(r ConfigResource) {
 		d.configs = newConfigsDelta(img.Configs)
 		d.configs.markChanged(r.key())
 		for _, p := range l.publishers {
-			p.OnMetadataUpdate(d, img, Manifest{Leader: l.leader})
+			p.OnMetadataUpdate(d, img, Manifest{})
 		}
 	})
 }
@@ -220,7 +208,7 @@ func (l *Loader) publishDelta(aligned bool) {
 	if l.failed {
 		return
 	}
-	d, m := l.delta, Manifest{Batches: l.batches, Bytes: l.bytes, Elapsed: l.elapsed, Leader: l.leader}
+	d, m := l.delta, Manifest{Bytes: l.bytes, Elapsed: l.elapsed}
 	img := d.Apply(Provenance{Offset: l.offset, Epoch: l.epoch, Time: l.appendTime, BatchAligned: aligned})
 	l.reset(img)
 	l.publish(d, img, m)
@@ -272,7 +260,7 @@ func (l *Loader) initializePublishers() {
 	}
 	start, img := l.env.Monotonic(), l.image.Load()
 	d := Between(Empty, img)
-	m := Manifest{Snapshot: true, Leader: l.leader, Elapsed: l.env.Monotonic() - start}
+	m := Manifest{Snapshot: true, Elapsed: l.env.Monotonic() - start}
 	uninitialized := l.uninitialized
 	l.uninitialized = nil
 	for _, p := range uninitialized {
@@ -295,7 +283,7 @@ type snapshotSource interface {
 // current image.
 func (l *Loader) loadSnapshot(r snapshotSource) {
 	start, id := l.env.Monotonic(), r.ID()
-	d, m := NewDelta(Empty), Manifest{Snapshot: true, Leader: l.leader}
+	d, m := NewDelta(Empty), Manifest{Snapshot: true}
 	for index := 0; ; {
 		b, ok, err := r.Next()
 		if err != nil {

@@ -172,9 +172,8 @@ func TestNothingIsPublishedBeforeTheLoaderCaughtUp(t *testing.T) {
 	w.want("a leader 2 epoch 4", "b leader 2 epoch 4")
 	w.l.AddPublisher(recorder{"c", &w.events})
 	w.want("c @4 [x z] from -1: [x z] snapshot", "c leader 2 epoch 4")
-	w.l.RemovePublisher(recorder{"a", &w.events}, nil)
 	w.commit("noop")
-	w.want("b @5 [x z] from 4: []", "c @5 [x z] from 4: []")
+	w.want("a @5 [x z] from 4: []", "b @5 [x z] from 4: []", "c @5 [x z] from 4: []")
 }
 
 func TestControlRecordsAloneAreNotCaughtUp(t *testing.T) {

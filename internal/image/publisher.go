@@ -24,8 +24,6 @@ type Publisher interface {
 type Manifest struct {
 	// Snapshot is set if the update came from a snapshot, or is the publisher's first.
 	Snapshot bool
-	Batches  int           // the number of batches replayed from the log; 0 for a snapshot
-	Bytes    int64         // the size of those batches, or of the snapshot
+	Bytes    int64         // the size of the replayed batches, or of the snapshot
 	Elapsed  time.Duration // the time spent on reading and replaying
-	Leader   raft.LeaderAndEpoch
 }

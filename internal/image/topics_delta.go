@@ -232,17 +232,6 @@ func (d *TopicsDelta) Changed() []*TopicDelta {
 	return slices.SortedFunc(maps.Values(d.changed), func(a, b *TopicDelta) int { return compareByName(a.New, b.New) })
 }
 
-// Created returns the new topics, sorted by name.
-func (d *TopicsDelta) Created() []*Topic {
-	var out []*Topic
-	for _, td := range d.Changed() {
-		if td.Old == nil {
-			out = append(out, td.New)
-		}
-	}
-	return out
-}
-
 // Deleted returns the deleted topics, sorted by name. A new topic may have taken the same name.
 func (d *TopicsDelta) Deleted() []*Topic {
 	if d == nil {

@@ -191,11 +191,8 @@ func TestBuilderRefuses(t *testing.T) {
 	if _, err := NewBuilder(0, 5).Build(); err == nil {
 		t.Error("codec 5 was built")
 	}
-	b := NewBuilder(0, Gzip)
-	b.Append(0, nil, nil)
-	b.SetLevel(10)
-	if _, err := b.Build(); err == nil {
-		t.Error("gzip level 10 was built")
+	if _, err := Compress(nil, []byte("records"), Gzip, 10); err == nil {
+		t.Error("gzip level 10 was accepted")
 	}
 }
 

@@ -17,7 +17,6 @@ type Builder struct {
 	buf     []byte // header space, then records, not compressed
 	out     []byte // the compressed batch
 	codec   Compression
-	level   int
 	failure error
 
 	baseOffset    int64
@@ -49,7 +48,7 @@ func (b *Builder) Reset(baseOffset int64, codec Compression) {
 		buf = make([]byte, BatchHeaderSize, 512)
 	}
 	*b = Builder{
-		buf: buf[:BatchHeaderSize], out: out[:0], codec: codec, level: DefaultLevel,
+		buf: buf[:BatchHeaderSize], out: out[:0], codec: codec,
 		baseOffset: baseOffset, lastOffset: baseOffset - 1, leaderEpoch: NoLeaderEpoch,
 		maxTimestamp: NoTimestamp, producerID: NoProducerID, producerEpoch: NoProducerEpoch, baseSequence: NoSequence,
 	}
@@ -57,9 +56,6 @@ func (b *Builder) Reset(baseOffset int64, codec Compression) {
 		b.failure = fmt.Errorf("build batch: unknown codec %d", int8(codec))
 	}
 }
-
-// SetLevel chooses a level of the codec.
-func (b *Builder) SetLevel(level int) { b.level = level }
 
 // SetLeaderEpoch stores the epoch of the appending leader.
 func (b *Builder) SetLeaderEpoch(epoch int32) { b.leaderEpoch = epoch }
@@ -154,7 +150,7 @@ func (b *Builder) Build() (Batch, error) {
 		codec = None
 	}
 	if codec != None {
-		out, err := Compress(append(b.out[:0], b.buf[:BatchHeaderSize]...), b.buf[BatchHeaderSize:], codec, b.level)
+		out, err := Compress(append(b.out[:0], b.buf[:BatchHeaderSize]...), b.buf[BatchHeaderSize:], codec, DefaultLevel)
 		if err != nil {
 			return nil, fmt.Errorf("build batch: %w", err)
 		}

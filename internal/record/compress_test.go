@@ -293,7 +293,7 @@ func TestChunksDoNotShow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.MaxTimestamp != want.MaxTimestamp() || info.OffsetOfMaxTimestamp != want.LastOffset() || info.UncompressedBytes != int64(len(want)) {
+		if info.MaxTimestamp != want.MaxTimestamp() || info.UncompressedBytes != int64(len(want)) {
 			t.Errorf("info %+v of %s", info, want)
 		}
 		for codec := Gzip; codec <= Zstd; codec++ {

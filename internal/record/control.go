@@ -18,9 +18,6 @@ const (
 	KRaftVoters    ControlType = 6
 )
 
-// Known says whether t is a type of Kafka 4.4. Readers skip others.
-func (t ControlType) Known() bool { return t >= Abort && t <= KRaftVoters }
-
 func (t ControlType) String() string {
 	switch t {
 	case Abort:

@@ -258,9 +258,6 @@ func RecordSize(offsetDelta int32, timestampDelta int64, key, value []byte, head
 	return varintSize(int64(n)) + n
 }
 
-// MaxRecordOverhead is above what a record without headers takes beyond its key and value.
-const MaxRecordOverhead = 5 + 1 + 10 + 5 + 5 + 5 + 1
-
 func bodySize(offsetDelta int32, timestampDelta int64, key, value []byte, headers []Header) int {
 	n := 1 + varintSize(timestampDelta) + varintSize(int64(offsetDelta)) +
 		fieldSize(key) + fieldSize(value) + varintSize(int64(len(headers)))

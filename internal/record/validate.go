@@ -33,9 +33,6 @@ type Info struct {
 	// a LogAppendTime topic. The batch's own field may say something else: store this one with
 	// SetMaxTimestamp or SetLogAppendTime.
 	MaxTimestamp int64
-	// OffsetOfMaxTimestamp is the offset that the time index notes for MaxTimestamp: the batch's
-	// last one, counted from the base offset that the batch has now.
-	OffsetOfMaxTimestamp int64
 	// UncompressedBytes is the size of header and records without compression.
 	UncompressedBytes int64
 }
@@ -127,7 +124,7 @@ func Validate(b Batch, o ValidateOptions, dec *Decompressor) (Info, error) {
 			return Info{}, err
 		}
 	}
-	info := Info{MaxTimestamp: w.max, OffsetOfMaxTimestamp: b.LastOffset(), UncompressedBytes: BatchHeaderSize + w.read}
+	info := Info{MaxTimestamp: w.max, UncompressedBytes: BatchHeaderSize + w.read}
 	if o.TimestampType == LogAppendTime {
 		info.MaxTimestamp = o.Now
 	}

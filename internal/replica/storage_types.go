@@ -9,11 +9,8 @@ import (
 type (
 	TopicPartition  = storage.TopicPartition
 	Log             = *storage.Log
-	Origin          = storage.Origin
 	AppendOptions   = storage.AppendOptions
 	AppendInfo      = storage.AppendInfo
-	RecordProblem   = storage.RecordError
-	RefusedError    = storage.RecordValidationError
 	Slice           = storage.Slice
 	AbortedTxn      = storage.AbortedTxn
 	TimestampOffset = storage.TimestampOffset

@@ -26,7 +26,6 @@ type Context struct {
 	Principal     string // "User:ANONYMOUS" without authentication
 	Forwarded     bool   // it came in an envelope of a broker, which has looked at it before (KIP-590)
 	RemoteAddr    string
-	LocalAddr     string
 	ConnID        uint64 // unique within the node's life
 
 	Authenticated      bool // by SASL or a client certificate

@@ -106,7 +106,7 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	c.ctx = rpc.Context{
 		ClientID: conn.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID,
 		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.usedToken,
-		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
+		Listener: conn.listener.name, RemoteAddr: conn.remote, ConnID: conn.id,
 		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
 		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn, Flow: c, Superseded: &conn.superseded,
 	}

@@ -208,7 +208,7 @@ func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 func (l *listener) accept(c env.Conn) env.Handler {
 	conn := &connection{
 		listener: l, server: l.server, socket: c, account: admission.AccountOf(c),
-		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr(), answered: budget.Recent{Period: windowPeriod},
+		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), answered: budget.Recent{Period: windowPeriod},
 	}
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()

@@ -22,8 +22,6 @@ type Map[K, V any] interface {
 	Delete(key K) (V, bool)
 	// Len is the number of keys.
 	Len() int
-	// LenAt is the number of keys that there were at a snapshot.
-	LenAt(offset int64) int
 	// All iterates in the order of the keys. The map must not change meanwhile.
 	All() iter.Seq2[K, V]
 	// AllAt iterates over the state of a snapshot.
@@ -76,8 +74,6 @@ func (m *treeMap[K, V]) Delete(key K) (V, bool) {
 }
 
 func (m *treeMap[K, V]) Len() int { return m.tree.Len() }
-
-func (m *treeMap[K, V]) LenAt(offset int64) int { return m.treeAt(offset).Len() }
 
 func (m *treeMap[K, V]) All() iter.Seq2[K, V] { return m.AllAt(Latest) }
 

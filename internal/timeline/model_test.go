@@ -205,9 +205,6 @@ func compare(t *testing.T, w *world, offset int64, want copies, wantInner map[in
 	if got := w.n.GetAt(offset); got != want.n {
 		t.Fatalf("counter at %d: %d, want %d", offset, got, want.n)
 	}
-	if got := w.m.LenAt(offset); got != len(want.m) {
-		t.Fatalf("length at %d: %d, want %d", offset, got, len(want.m))
-	}
 }
 
 // TestLedger is the walk through the third example: put and remove over snapshots, read back, commit, revert.
@@ -282,7 +279,7 @@ func TestMisuse(t *testing.T) {
 		"read without snapshot":  func(_ *Registry, m Map[int, int]) { m.GetAt(1, 4) },
 		"revert without one":     func(r *Registry, _ Map[int, int]) { r.RevertTo(4) },
 		"iterate without any":    func(_ *Registry, m Map[int, int]) { m.AllAt(6) },
-		"read a deleted version": func(r *Registry, m Map[int, int]) { r.Snapshot(9); r.DeleteUpTo(9); m.LenAt(5) },
+		"read a deleted version": func(r *Registry, m Map[int, int]) { r.Snapshot(9); r.DeleteUpTo(9); m.AllAt(5) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := NewRegistry()

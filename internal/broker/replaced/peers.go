@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -66,7 +65,8 @@ func (w *Watch) listPeers(img *image.Image) {
 	ids := slices.Sorted(maps.Keys(byPeer))
 	start, _ := slices.BinarySearch(ids, self)
 	for _, id := range slices.Concat(ids[start:], ids[:start]) {
-		if address := w.addressOf(img.Cluster.Broker(id)); address != "" {
+		// A fenced broker counts too, because it may have been unfenced since this image.
+		if address := img.Cluster.BrokerAddress(id, w.Config.InterBrokerListener); address != "" {
 			w.peers = append(w.peers, &peer{id: id, address: address, partitions: byPeer[id]})
 		}
 	}
@@ -94,19 +94,6 @@ func (w *Watch) widenIfBehind(resp protocol.Response, err error) {
 			w.probe(p)
 		}
 	}
-}
-
-// addressOf returns a broker's inter-broker address, or "". A fenced broker has one too, because it
-// may have been unfenced since this image.
-func (w *Watch) addressOf(b *image.Broker) string {
-	if b == nil {
-		return ""
-	}
-	e, ok := b.Endpoint(w.Config.InterBrokerListener)
-	if !ok {
-		return ""
-	}
-	return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
 }
 
 // peersToProbe returns all peers if this broker may be the one in trouble, and otherwise the first few.

@@ -213,7 +213,8 @@ func (r *Report) Print(w io.Writer) {
 
 // PrintFindings writes some findings, as a part of an explanation. It does not send the user to another explanation.
 func (s *Survey) PrintFindings(w io.Writer, cmd *cobra.Command, selected func(diagnosis.Finding) bool) {
-	for _, f := range s.Findings() {
+	all, _ := s.Diagnose()
+	for _, f := range all {
 		if f.Next != nil && f.Next[0] == "explain" {
 			f.Next = nil
 		}

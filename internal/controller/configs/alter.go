@@ -130,13 +130,7 @@ func withoutItems(items, subtracted []string) []string {
 }
 
 func splitNonEmpty(list string) []string {
-	var items []string
-	for _, item := range strings.Split(list, ",") {
-		if item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }
 
 // Replace returns the records that make the given settings the only ones of a resource. It

@@ -92,7 +92,7 @@ func (m *Manager) effective(def *config.Def, override func(key string) (string, 
 	} {
 		for _, synonym := range synonyms {
 			if v, ok := layer.get(synonym.NodeKey); ok {
-				v = toMillis(def.Canonical(v), synonym.Multiplier)
+				v = synonym.Convert(def.Canonical(v))
 				return &v, layer.source
 			}
 		}
@@ -114,20 +114,4 @@ func (m *Manager) brokerValue(res Resource, key string) (string, bool) {
 	def := config.Lookup(config.ScopeNode, key)
 	canonical, err := def.Parse(v)
 	return v, err == nil && m.node.WhyIgnored(key, canonical) == nil && def.Dynamic != config.ReadOnly
-}
-
-// toMillis converts the value of a setting in hours or minutes, such as log.retention.hours, to
-// milliseconds. factor is the number of milliseconds per unit.
-func toMillis(value string, factor int64) string {
-	if factor == 1 {
-		return value
-	}
-	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
-	switch {
-	case err != nil:
-		return value
-	case n < 0: // means "no limit" in every unit
-		return "-1"
-	}
-	return strconv.FormatInt(n*factor, 10)
 }

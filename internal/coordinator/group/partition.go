@@ -1,6 +1,8 @@
 package group
 
 import (
+	"unicode/utf16"
+
 	"github.com/ottla-io/ottla/internal/coordinator"
 )
 
@@ -17,10 +19,7 @@ func PartitionFor(groupID string, numPartitions int32) int32 {
 func javaLength(s string) int {
 	n := 0
 	for _, r := range s {
-		n++
-		if r >= 0x10000 {
-			n++
-		}
+		n += utf16.RuneLen(r)
 	}
 	return n
 }

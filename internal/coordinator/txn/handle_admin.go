@@ -122,7 +122,7 @@ func newListFilter(req *protocol.ListTransactionsRequest) (f listFilter, err err
 
 func (s *shard) list(f listFilter) (found []listing) {
 	now := s.rt.Now().UnixMilli()
-	for _, id := range s.where(func(t transaction) bool {
+	for _, id := range where(s.transactions.all(), func(t transaction) bool {
 		return (len(f.states) == 0 || f.states[t.status.String()]) && (len(f.producers) == 0 || f.producers[t.producer.ID]) &&
 			(f.longerThanMs < 0 || now-t.startMs > f.longerThanMs)
 	}) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -60,7 +61,7 @@ func (s *shard) ReplayEndTxn(int64, int16, bool) error { return nil }
 
 // Loaded finishes the transactions that an earlier coordinator decided.
 func (s *shard) Loaded() {
-	for _, id := range s.whereOpen(func(t transaction) bool { return t.status.ending() }) {
+	for _, id := range where(s.transactions.open(), func(t transaction) bool { return t.status.ending() }) {
 		s.startCompletion(id)
 	}
 	s.abortTimer.Reset(s.svc.cfg.AbortInterval)
@@ -75,21 +76,9 @@ func (s *shard) Unloaded() {
 }
 
 // where lists the matching transactional ids, sorted.
-func (s *shard) where(match func(transaction) bool) []string {
+func where(among iter.Seq2[string, transaction], match func(transaction) bool) []string {
 	var ids []string
-	for id, t := range s.transactions.all() {
-		if match(t) {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
-}
-
-// whereOpen is like where, but looks only at the open transactions.
-func (s *shard) whereOpen(match func(transaction) bool) []string {
-	var ids []string
-	for id, t := range s.transactions.open() {
+	for id, t := range among {
 		if match(t) {
 			ids = append(ids, id)
 		}
@@ -178,7 +167,7 @@ func (s *shard) abortTimedOut() {
 		}
 		return t.fence(in)
 	}
-	for _, id := range s.whereOpen(func(t transaction) bool { return t.timedOut(now) }) {
+	for _, id := range where(s.transactions.open(), func(t transaction) bool { return t.timedOut(now) }) {
 		s.run(&operation{id: id, newID: -1, step: abort, done: func(t transaction, err error) {
 			if err != nil {
 				s.rt.Logger().Warn("Could not abort a transaction that timed out; the coordinator retries while it is open",
@@ -199,7 +188,7 @@ func (s *shard) expireIDs() {
 	s.expiryTimer.Reset(s.svc.cfg.ExpiryInterval)
 	limit := s.rt.ExpiryTime().Add(-s.svc.cfg.IDExpiration).UnixMilli()
 	var tombstones []coordinator.Record
-	for _, id := range s.where(func(t transaction) bool { return (t.status == empty || t.status.complete()) && t.updateMs <= limit }) {
+	for _, id := range where(s.transactions.all(), func(t transaction) bool { return (t.status == empty || t.status.complete()) && t.updateMs <= limit }) {
 		tombstones = append(tombstones, coordinator.Record{Key: recordKey(id)})
 	}
 	if len(tombstones) == 0 {

@@ -1,9 +1,11 @@
 package real
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -79,6 +81,9 @@ func (o osFS) SyncDir(name string) error {
 	}
 	return errors.Join(syncDir(d), d.Close())
 }
+
+// FileLimit returns the soft limit, which the Go runtime has raised to the hard limit. Windows has none.
+func (osFS) FileLimit() int { return int(cmp.Or(OpenFileLimit(), math.MaxInt32)) }
 
 func (osFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -80,15 +79,6 @@ func lockWith(f *os.File, command int) (unlock func(), err error) {
 		return nil, &fs.PathError{Op: "lock", Path: f.Name(), Err: err}
 	}
 	return func() {}, nil
-}
-
-// FileLimit returns the soft limit, which the Go runtime has raised to the hard limit.
-func (osFS) FileLimit() int {
-	var r unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil || uint64(r.Cur) > math.MaxInt32 {
-		return math.MaxInt32
-	}
-	return int(r.Cur)
 }
 
 func usage(dir string) (total, usable int64, err error) {

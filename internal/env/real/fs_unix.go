@@ -5,7 +5,6 @@ package real
 import (
 	"errors"
 	"io/fs"
-	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -24,15 +23,6 @@ var openFile = os.OpenFile
 func datasync(f *osFile) error { return f.File.Sync() }
 
 func lockFile(f *os.File) (unlock func(), err error) { return lockForProcess(f) }
-
-// FileLimit returns the soft limit, which the Go runtime has raised to the hard limit.
-func (osFS) FileLimit() int {
-	var r unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil || uint64(r.Cur) > math.MaxInt32 {
-		return math.MaxInt32
-	}
-	return int(r.Cur)
-}
 
 func usage(dir string) (total, usable int64, err error) {
 	var s unix.Statfs_t

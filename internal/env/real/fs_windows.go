@@ -3,7 +3,6 @@ package real
 import (
 	"errors"
 	"io/fs"
-	"math"
 	"os"
 
 	"golang.org/x/sys/windows"
@@ -29,9 +28,6 @@ func lockFile(f *os.File) (unlock func(), err error) {
 	}
 	return func() {}, nil
 }
-
-// FileLimit reports no limit, because only memory bounds the number of handles on Windows.
-func (osFS) FileLimit() int { return math.MaxInt32 }
 
 func usage(dir string) (total, usable int64, err error) {
 	name, err := windows.UTF16PtrFromString(dir)

@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // Blackhole makes the established connections between two machines drop every frame from now on,
 // like a NAT that has lost its table. Neither end is notified, and new connections work.
@@ -20,7 +24,7 @@ func (w *World) Blackhole(a, b string) {
 func (w *World) RestartProxy(name string, down time.Duration) {
 	w.Count("proxy restart")
 	n := w.Node(name)
-	for _, id := range sortedKeys(n.conns) {
+	for _, id := range slices.Sorted(maps.Keys(n.conns)) {
 		if c := n.conns[id]; !c.dialled {
 			c.peer.abortAfter(w.latency(), errReset)
 			c.abortAfter(w.latency(), errReset)
@@ -38,7 +42,7 @@ func (w *World) RestartProxy(name string, down time.Duration) {
 func (w *World) Stall(from, to string, share float64, d time.Duration) {
 	w.addTrace(nil, "stall", from+">"+to)
 	conns := w.Node(to).conns
-	for _, id := range sortedKeys(conns) {
+	for _, id := range slices.Sorted(maps.Keys(conns)) {
 		if c := conns[id]; c.remoteMachine == from && w.Net.Chance(share) {
 			w.Count("connection stalled")
 			c.stalledUntil = w.Now() + d

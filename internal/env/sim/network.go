@@ -3,7 +3,9 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -36,7 +38,7 @@ func (w *World) Heal(from, to string) {
 	}
 	w.addTrace(nil, "heal", from+">"+to)
 	delete(w.cuts, link{from, to})
-	for _, id := range sortedKeys(w.holding) {
+	for _, id := range slices.Sorted(maps.Keys(w.holding)) {
 		w.holding[id].resend()
 	}
 }
@@ -74,7 +76,7 @@ func (w *World) Reset(a, b string) {
 	if n == nil || n.dead {
 		return
 	}
-	for _, id := range sortedKeys(n.conns) {
+	for _, id := range slices.Sorted(maps.Keys(n.conns)) {
 		if c := n.conns[id]; c.remoteMachine == b && c.peer != nil && c.state == open {
 			w.Count("connection reset")
 			c.peer.abortAfter(w.latency(), errReset)

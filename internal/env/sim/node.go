@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -230,7 +231,7 @@ func (n *Node) terminate(cause string) bool {
 	n.dead = true
 	n.m.held = nil
 	n.m.ports = nil
-	for _, id := range sortedKeys(n.conns) {
+	for _, id := range slices.Sorted(maps.Keys(n.conns)) {
 		n.conns[id].nodeDied(cause == "crash")
 	}
 	n.conns = nil
@@ -308,13 +309,4 @@ func (n *Node) SetDrift(fraction float64) {
 	n.w.Count("clock drift")
 	n.m.rebase()
 	n.m.drift = fraction
-}
-
-func sortedKeys[V any](m map[int]V) []int {
-	keys := make([]int, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

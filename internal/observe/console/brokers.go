@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
@@ -54,7 +53,7 @@ func (r *request) brokerCard(b *image.Broker) brokerCard {
 		c.Registration, c.Reason = "shutting down", plural(c.Counts.Leaders, "leader")+" still to move."
 	}
 	for _, e := range b.Endpoints {
-		c.Endpoints = append(c.Endpoints, e.Name+"://"+config.HostPort{Host: e.Host, Port: int(e.Port)}.String())
+		c.Endpoints = append(c.Endpoints, e.Name+"://"+e.Address())
 	}
 	for _, f := range b.Features {
 		c.Features = append(c.Features, fmt.Sprintf("%s %d–%d", f.Name, f.Min, f.Max))

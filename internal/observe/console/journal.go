@@ -191,9 +191,9 @@ func (e *logEntry) partition() (partitionID, bool) {
 // ledger is the input of package explain: the image, and the journal's records about brokers.
 func (r *request) ledger() *explain.Ledger {
 	if r.explainer == nil {
-		r.explainer = &explain.Ledger{Start: image.Empty, End: r.img, MinISR: r.minISRRule()}
+		r.explainer = &explain.Ledger{Start: image.Empty, End: r.img, MinISR: new(r.minISRRule())}
 		for _, e := range r.recent() {
-			if _, ok := e.broker(); ok {
+			if _, ok := explain.BrokerOf(e.record); ok {
 				r.explainer.Entries = append(r.explainer.Entries, explain.Entry{Offset: e.offset, Time: time.UnixMilli(e.time).UTC(), Record: e.record})
 			}
 		}

@@ -30,9 +30,6 @@ func (e *logEntry) kind() string {
 	return strings.TrimSuffix(strings.TrimSuffix(e.value().Type().Name(), "Record"), "Message")
 }
 
-// broker returns the broker whose registration a record changes.
-func (e *logEntry) broker() (int32, bool) { return explain.BrokerOf(e.record) }
-
 // concerns reports whether a record is about a broker or one of its replicas.
 func (e *logEntry) concerns(img *image.Image, broker int32) bool {
 	switch r := e.record.(type) {
@@ -46,7 +43,7 @@ func (e *logEntry) concerns(img *image.Image, broker int32) bool {
 	case *metadata.ConfigRecord:
 		return r.ResourceType == image.ResourceBroker && r.ResourceName == fmt.Sprint(broker)
 	}
-	id, ok := e.broker()
+	id, ok := explain.BrokerOf(e.record)
 	return ok && id == broker
 }
 
@@ -85,7 +82,7 @@ func (e *logEntry) summary() string {
 	case *metadata.RemoveTopicRecord:
 		return "topic " + cmp.Or(e.topic, r.TopicId.String()) + " was deleted"
 	case *metadata.PartitionRecord:
-		return fmt.Sprintf("%s-%d was created: replicas %s, leader %d", topic, r.PartitionId, ids(r.Replicas), r.Leader)
+		return fmt.Sprintf("%s-%d was created: replicas %s, leader %d", topic, r.PartitionId, explain.IDs(r.Replicas), r.Leader)
 	case *metadata.PartitionChangeRecord:
 		return fmt.Sprintf("%s-%d: %s", topic, r.PartitionId, partitionChange(e.before, r))
 	case *metadata.ConfigRecord:
@@ -106,7 +103,7 @@ func (e *logEntry) summary() string {
 	case *metadata.NoOpRecord:
 		return "the active controller is idle"
 	}
-	if _, ok := e.broker(); ok {
+	if _, ok := explain.BrokerOf(e.record); ok {
 		return explain.BrokerRecordText(e.record)
 	}
 	return joinFields(e.fields())
@@ -119,12 +116,12 @@ func controlSummary(m protocol.Message, epoch int32) string {
 		for _, v := range m.GrantingVoters {
 			voters = append(voters, v.VoterId)
 		}
-		return fmt.Sprintf("controller %d leads epoch %d with the votes of %s", m.LeaderId, epoch, ids(voters))
+		return fmt.Sprintf("controller %d leads epoch %d with the votes of %s", m.LeaderId, epoch, explain.IDs(voters))
 	case *protocol.VotersRecord:
 		for _, v := range m.Voters {
 			voters = append(voters, v.VoterId)
 		}
-		return "the voters are " + ids(voters)
+		return "the voters are " + explain.IDs(voters)
 	}
 	return joinFields(fieldsOf(reflect.ValueOf(m).Elem()))
 }
@@ -136,9 +133,9 @@ func partitionChange(before *image.Partition, r *metadata.PartitionChangeRecord)
 		switch {
 		case next == nil:
 		case before == nil:
-			changes = append(changes, name+" → "+ids(next))
+			changes = append(changes, name+" → "+explain.IDs(next))
 		case !slices.Equal(old(), next):
-			changes = append(changes, name+" "+ids(old())+" → "+ids(next))
+			changes = append(changes, name+" "+explain.IDs(old())+" → "+explain.IDs(next))
 		}
 	}
 	if r.Leader >= image.NoLeader {
@@ -245,7 +242,7 @@ func joinFields(all []field) string {
 
 // link is the page of what a record is about, if it has one.
 func (e *logEntry) link() string {
-	if id, ok := e.broker(); ok {
+	if id, ok := explain.BrokerOf(e.record); ok {
 		return fmt.Sprintf("/brokers/%d", id)
 	}
 	switch id, ok := e.partition(); {

@@ -78,11 +78,11 @@ func newAxis(logStart, highWatermark int64, bars []replicaBar) axis {
 const maxHistory = 15
 
 func (r *request) partition(t *image.Topic, index int32) page {
-	state, need := t.Partition(index), minISR(r.img, r.node.Node().Config(), t.Name)
+	state, need := t.Partition(index), r.minISR(t.Name)
 	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, state.Replicas, inspect.Range{Topic: t.Name, First: index, Count: 1})
 	leader := replies.leader(index, state)
 	p := partitionPage{
-		Topic: t.Name, Partition: newPartitionRow(index, state, need, leader), MinISR: need, LastStable: -1,
+		Topic: t.Name, Partition: r.partitionRow(index, state, need, leader), MinISR: need, LastStable: -1,
 		Producers: r.producers(t.Name, index, leader), MayRead: r.mayTopic(acl.Read, t.Name),
 	}
 	if leader != nil {

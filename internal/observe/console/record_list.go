@@ -12,6 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/search"
 )
@@ -195,10 +196,10 @@ func (p *recordListPage) addOmissions(positions []search.Position) {
 // heldBack names the partitions whose newest records stay above the high watermark. A producer with acks=1
 // has been told that they arrived.
 func (r *request) heldBack(t *image.Topic, positions []search.Position) string {
-	need := minISR(r.img, r.node.Node().Config(), t.Name)
+	need := r.minISR(t.Name)
 	var held []int32
 	for _, at := range positions {
-		if at.LogEnd > at.HighWatermark && diagnosis.PartitionState(t.Partition(at.Partition), need) == diagnosis.UnderMinISR {
+		if at.LogEnd > at.HighWatermark && diagnosis.PartitionState(t.Partition(at.Partition), r.minISRRule(), need) == diagnosis.UnderMinISR {
 			held = append(held, at.Partition)
 		}
 	}
@@ -229,9 +230,9 @@ func partitionNames(all []int32) string {
 	const maxNamed = 20
 	switch {
 	case len(all) == 1:
-		return "partition " + ids(all)
+		return "partition " + explain.IDs(all)
 	case len(all) > maxNamed:
-		return fmt.Sprintf("partitions %s and %d more", ids(all[:maxNamed]), len(all)-maxNamed)
+		return fmt.Sprintf("partitions %s and %d more", explain.IDs(all[:maxNamed]), len(all)-maxNamed)
 	}
-	return "partitions " + ids(all)
+	return "partitions " + explain.IDs(all)
 }

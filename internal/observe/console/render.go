@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 )
 
@@ -24,7 +25,7 @@ var assets embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"num": number[int64], "count": number[int], "plural": plural, "bytes": byteSize, "byteRate": byteRate, "duration": duration,
-		"ids": ids, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
+		"ids": explain.IDs, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
 		"tone": tone,
 	}).ParseFS(assets, "templates/*.html"))
 })
@@ -205,13 +206,6 @@ func date(ms int64) string {
 		return unknown
 	}
 	return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000")
-}
-
-func ids(list []int32) string {
-	if len(list) == 0 {
-		return "none"
-	}
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(list), "[]"), " ", ",")
 }
 
 // percent is an SVG length.

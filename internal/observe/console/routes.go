@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/explain"
@@ -308,7 +307,7 @@ func (r *request) command(tool string, args ...string) string {
 	addr := "HOST:PORT"
 	for b := range r.img.Cluster.Brokers() {
 		if len(b.Endpoints) > 0 && !b.Fenced {
-			addr = config.HostPort{Host: b.Endpoints[0].Host, Port: int(b.Endpoints[0].Port)}.String()
+			addr = b.Endpoints[0].Address()
 			break
 		}
 	}

@@ -30,6 +30,8 @@ type snapshot struct {
 	nodes   map[int32]inspect.Reply[inspect.NodeStatus]
 	history map[int32]history // outlives a voter's process
 	traffic []trafficSample   // oldest first
+
+	uninspectable []int32 // the nodes that run Kafka or an old release, sorted
 }
 
 // history is the steps of one voter.
@@ -73,6 +75,9 @@ func takeSnapshot(i *inspect.Inspector, before *snapshot) *snapshot {
 	}
 	for _, reply := range inspect.Status.AskAll(context.Background(), i, slices.Compact(all), have) {
 		s.nodes[reply.Node] = reply
+		if errors.Is(reply.Err, inspect.ErrUnsupported) {
+			s.uninspectable = append(s.uninspectable, reply.Node)
+		}
 	}
 	s.at = time.Now()
 	s.findLeader(n.Quorum().LeaderAndEpoch())

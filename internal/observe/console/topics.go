@@ -98,8 +98,8 @@ type producerRow struct {
 	replica.Producer
 }
 
-func newPartitionRow(index int32, p *image.Partition, minISR int, leader *inspect.Replica) partitionRow {
-	row := partitionRow{index, p.Leader, p.LeaderEpoch, diagnosis.PartitionState(p, minISR), p.Replicas, p.ISR, p.ELR, -1, -1, -1}
+func (r *request) partitionRow(index int32, p *image.Partition, minISR int, leader *inspect.Replica) partitionRow {
+	row := partitionRow{index, p.Leader, p.LeaderEpoch, diagnosis.PartitionState(p, r.minISRRule(), minISR), p.Replicas, p.ISR, p.ELR, -1, -1, -1}
 	if leader != nil {
 		row.LogStart, row.HighWatermark, row.Size = leader.LogStart, leader.HighWatermark, leader.Size
 	}
@@ -121,14 +121,14 @@ func (all replicaReplies) leader(index int32, p *image.Partition) *inspect.Repli
 func (r *request) topic(t *image.Topic) page {
 	rows, missing := r.topicRows([]*image.Topic{t})
 	p := topicPage{
-		Topic: rows[0], ID: t.ID.String(), MinISR: minISR(r.img, r.node.Node().Config(), t.Name),
+		Topic: rows[0], ID: t.ID.String(), MinISR: r.minISR(t.Name),
 		MayRead: r.mayTopic(acl.Read, t.Name), Pager: r.pager(len(t.Partitions)), Gaps: missing,
 	}
 	first := int32(r.skip())
 	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, r.unfencedBrokers(), inspect.Range{Topic: t.Name, First: first, Count: inspect.PageSize})
 	for index := first; index < first+inspect.PageSize && t.Partition(index) != nil; index++ {
 		leader := replies.leader(index, t.Partition(index))
-		p.Partitions = append(p.Partitions, newPartitionRow(index, t.Partition(index), p.MinISR, leader))
+		p.Partitions = append(p.Partitions, r.partitionRow(index, t.Partition(index), p.MinISR, leader))
 		p.Producers = append(p.Producers, r.producers(t.Name, index, leader)...)
 	}
 	slices.SortStableFunc(p.Producers, func(a, b producerRow) int { return int(min(b.TxnStart, 0) - min(a.TxnStart, 0)) }) // open ones first

@@ -66,7 +66,7 @@ func TakeCensus(img *image.Image, minISR explain.MinISR) *Census {
 				need = minISR.Of(t.Name)
 			}
 			name := Partition{Topic: t.Name, Partition: int32(index)}
-			state := stateOf(p, minISR, need)
+			state := PartitionState(p, minISR, need)
 			c.count(t.Name, p, state)
 			if p.IsReassigning() {
 				c.Reassigning = append(c.Reassigning, name)
@@ -132,12 +132,8 @@ const (
 
 var states = [...]string{Offline, UnderMinISR, UnderReplicated, InSync}
 
-// PartitionState returns the worst state that applies to a partition that Ottla leads.
-func PartitionState(p *image.Partition, minISR int) string {
-	return stateOf(p, explain.MinISR{}, minISR)
-}
-
-func stateOf(p *image.Partition, rule explain.MinISR, minISR int) string {
+// PartitionState returns the worst state that applies to a partition, given its topic's min.insync.replicas.
+func PartitionState(p *image.Partition, rule explain.MinISR, minISR int) string {
 	switch {
 	case !p.HasLeader():
 		return Offline

@@ -189,13 +189,8 @@ var explanations = []struct {
 	{cause: Kind(condition.DiskStalled), symptoms: []Kind{voterBehind, replicaBehind, Kind(condition.BrokerDemoted)}, isSameNode: true},
 }
 
-// Findings applies all rules to the observation, and returns the findings, the worst first.
-func (o *Observation) Findings() []Finding {
-	all, _ := o.Diagnose()
-	return all
-}
-
-// Diagnose is Findings with a summary, which also counts the findings that the list leaves out.
+// Diagnose applies all rules to the observation, and returns the findings, the worst first. The summary also counts those
+// that the list leaves out.
 func (o *Observation) Diagnose() ([]Finding, Summary) {
 	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
 		o.conditionFindings(), o.episodeFindings(), o.listenerFindings())

@@ -13,7 +13,8 @@ func TestSilentVotersAreAnOutageOnlyWithoutAMajority(t *testing.T) {
 			voters[i].State = "no fetch"
 		}
 		o := Observation{Quorum: &Quorum{Leader: 3, Voters: voters}}
-		if got := o.Findings()[0].Severity; got != want {
+		findings, _ := o.Diagnose()
+		if got := findings[0].Severity; got != want {
 			t.Errorf("%d silent voters: %v, want %v", silent, got, want)
 		}
 	}

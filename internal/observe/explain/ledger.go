@@ -127,7 +127,7 @@ func text(r metadata.Record, names map[uuid.UUID]string) string {
 	case *metadata.RemoveTopicRecord:
 		return "topic " + names[r.TopicId] + " was deleted"
 	case *metadata.PartitionRecord:
-		return fmt.Sprintf("%s-%d was created: replicas=%s isr=%s leader=%d", names[r.TopicId], r.PartitionId, ids(r.Replicas), ids(r.Isr), r.Leader)
+		return fmt.Sprintf("%s-%d was created: replicas=%s isr=%s leader=%d", names[r.TopicId], r.PartitionId, IDs(r.Replicas), IDs(r.Isr), r.Leader)
 	case *metadata.PartitionChangeRecord:
 		return fmt.Sprintf("%s-%d: %s", names[r.TopicId], r.PartitionId, strings.Join(partitionChanges(r), " "))
 	}
@@ -166,7 +166,7 @@ func partitionChanges(r *metadata.PartitionChangeRecord) (changes []string) {
 		{"isr", r.Isr}, {"replicas", r.Replicas}, {"adding", r.AddingReplicas}, {"removing", r.RemovingReplicas}, {"elr", r.EligibleLeaderReplicas}, {"lastKnownElr", r.LastKnownElr},
 	} {
 		if list.ids != nil {
-			changes = append(changes, list.name+"="+ids(list.ids))
+			changes = append(changes, list.name+"="+IDs(list.ids))
 		}
 	}
 	switch r.LeaderRecoveryState {
@@ -181,7 +181,8 @@ func partitionChanges(r *metadata.PartitionChangeRecord) (changes []string) {
 	return changes
 }
 
-func ids(list []int32) string {
+// IDs prints a list of nodes, such as "1,2" or "none".
+func IDs(list []int32) string {
 	if len(list) == 0 {
 		return "none"
 	}

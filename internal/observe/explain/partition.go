@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -22,13 +23,13 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 		return x
 	}
 	x.names[t.ID] = topic
-	x.State = fmt.Sprintf("%s is led by broker %d, in epoch %d. Replicas: %s, in sync: %s.", name, p.Leader, p.LeaderEpoch, ids(p.Replicas), ids(p.ISR))
+	x.State = fmt.Sprintf("%s is led by broker %d, in epoch %d. Replicas: %s, in sync: %s.", name, p.Leader, p.LeaderEpoch, IDs(p.Replicas), IDs(p.ISR))
 	if p.Leader < 0 {
-		x.State = fmt.Sprintf("%s is offline: it has no leader. Replicas: %s, in sync: %s.", name, ids(p.Replicas), ids(p.ISR))
+		x.State = fmt.Sprintf("%s is offline: it has no leader. Replicas: %s, in sync: %s.", name, IDs(p.Replicas), IDs(p.ISR))
 	}
 	missing := l.missing(x, topic, p)
 	if len(p.ELR) > 0 {
-		x.add("eligible leader replicas, which are outside the ISR but had every committed record when they left it: " + ids(p.ELR))
+		x.add("eligible leader replicas, which are outside the ISR but had every committed record when they left it: " + IDs(p.ELR))
 	}
 	l.minISR(x, topic, p)
 	l.reassignment(x, topic, p)
@@ -135,7 +136,7 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 	if down != nil {
 		x.Cures = append(x.Cures, Cure{Step: Start, Brokers: down,
 			Text: fmt.Sprintf("start every stopped replica (broker %s), so that the controller can elect the most complete log; "+
-				"if one is running, its log says why its heartbeats fail", ids(down))})
+				"if one is running, its log says why its heartbeats fail", IDs(down))})
 	}
 	if x.Cures == nil {
 		x.Cures = []Cure{{Step: Wait, Text: "wait a few seconds: all replicas run, so Ottla's controller compares their logs and elects one. Kafka's does not"}}
@@ -148,7 +149,7 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 // whyNoCandidate returns the end of a sentence about a partition whose ISR and ELR are empty, or "".
 func (l *Ledger) whyNoCandidate(topic string, p *image.Partition) string {
 	if len(p.LastKnownELR) > 0 {
-		return fmt.Sprintf(": broker %s did, but it restarted after an unclean shutdown and may have lost the end of its log", ids(p.LastKnownELR))
+		return fmt.Sprintf(": broker %s did, but it restarted after an unclean shutdown and may have lost the end of its log", IDs(p.LastKnownELR))
 	}
 	for _, e := range slices.Backward(l.Entries) { // only a ClearElrRecord leaves all three lists empty
 		if r, ok := e.Record.(*metadata.ClearElrRecord); ok && (r.TopicName == "" || r.TopicName == topic) {
@@ -183,7 +184,7 @@ func (l *Ledger) reassignment(x *Explanation, topic string, p *image.Partition) 
 		return
 	}
 	target := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.RemovingReplicas, id) })
-	x.add(fmt.Sprintf("it is being reassigned to %s (adding %s, removing %s)", ids(target), ids(p.AddingReplicas), ids(p.RemovingReplicas)))
+	x.add(fmt.Sprintf("it is being reassigned to %s (adding %s, removing %s)", IDs(target), IDs(p.AddingReplicas), IDs(p.RemovingReplicas)))
 	for _, id := range target {
 		if slices.Contains(p.ISR, id) || !slices.Contains(p.AddingReplicas, id) {
 			continue
@@ -209,17 +210,13 @@ func (l *Ledger) reassignment(x *Explanation, topic string, p *image.Partition) 
 func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.Partition, missing []int32) {
 	var found []Entry
 	// For entries below the snapshot, its values stand in for the fields that no entry has set yet.
-	now := stage{}
-	if t := l.Start.Topics.ByID(topic); t != nil && int(index) < len(t.Partitions) {
-		old := t.Partitions[index]
-		now = stage{old.Replicas, old.ISR, old.AddingReplicas, old.RemovingReplicas, old.Leader}
-		x.Older = !now.whole()
-	}
+	now := l.Start.Topics.ByID(topic).Partition(index)
+	x.Older = !isWhole(now)
 	for _, e := range l.Entries {
 		switch r := e.Record.(type) {
 		case *metadata.PartitionRecord:
 			if r.TopicId == topic && r.PartitionId == index {
-				now = stage{r.Replicas, r.Isr, r.AddingReplicas, r.RemovingReplicas, r.Leader}
+				now, _ = registration.New(r) // an error concerns only its directories
 				found = []Entry{e}
 				x.Older = false
 			}
@@ -227,10 +224,10 @@ func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.P
 			if r.TopicId != topic || r.PartitionId != index {
 				continue
 			}
-			if now.whole() {
+			if isWhole(now) {
 				found, x.Older = nil, false
 			}
-			now.change(r)
+			now, _ = cmp.Or(now, p).Merge(r)
 			found = append(found, e)
 		}
 	}
@@ -243,28 +240,9 @@ func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.P
 	x.Ledger = slices.CompactFunc(found, func(a, b Entry) bool { return a.Offset == b.Offset })
 }
 
-// stage is what a partition was for a while.
-type stage struct {
-	replicas, isr, adding, removing []int32
-	leader                          int32
-}
-
-func (s *stage) whole() bool {
-	return s.leader >= 0 && len(s.isr) == len(s.replicas) && len(s.adding)+len(s.removing) == 0
-}
-
-func (s *stage) change(r *metadata.PartitionChangeRecord) {
-	if r.Leader >= image.NoLeader {
-		s.leader = r.Leader
-	}
-	for _, c := range []struct {
-		to   *[]int32
-		from []int32
-	}{{&s.isr, r.Isr}, {&s.replicas, r.Replicas}, {&s.adding, r.AddingReplicas}, {&s.removing, r.RemovingReplicas}} {
-		if c.from != nil {
-			*c.to = c.from
-		}
-	}
+// isWhole reports whether nothing is wrong with a partition, which is nil before its creation.
+func isWhole(p *image.Partition) bool {
+	return p == nil || (p.HasLeader() && len(p.ISR) == len(p.Replicas) && !p.IsReassigning())
 }
 
 // ParsePartition reads a name such as orders-0.

@@ -60,10 +60,8 @@ func (i *Inspector) route(node int32, api int16) (listener, addr string, err err
 			return name, addr, nil
 		}
 		if c := cluster.Controller(node); c != nil && cluster.Broker(node) == nil {
-			for _, e := range c.Endpoints {
-				if e.Name == name {
-					return name, config.HostPort{Host: e.Host, Port: int(e.Port)}.String(), nil
-				}
+			if e, ok := c.Endpoint(name); ok {
+				return name, e.Address(), nil
 			}
 		}
 	}
@@ -75,7 +73,7 @@ func (i *Inspector) route(node int32, api int16) (listener, addr string, err err
 	if !ok || e.SecurityProtocol != 0 && i.n.Security().All()[e.Name] == nil {
 		return "", "", errors.New("only a broker's console can connect to it")
 	}
-	return e.Name, config.HostPort{Host: e.Host, Port: int(e.Port)}.String(), nil
+	return e.Name, e.Address(), nil
 }
 
 func (i *Inspector) peer(node int32, api int16, lane string) (*peer, error) {

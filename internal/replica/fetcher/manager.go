@@ -144,16 +144,7 @@ func (m *Manager) sortedFetchers() []*fetcher {
 
 // address returns a broker's inter-broker host:port, or "" if the metadata has none.
 func (m *Manager) address(broker int32) string {
-	b := m.replicas.Image().Cluster.Broker(broker)
-	if b == nil {
-		return ""
-	}
-	for _, e := range b.Endpoints {
-		if e.Name == m.cfg.Listener {
-			return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
-		}
-	}
-	return ""
+	return m.replicas.Image().Cluster.BrokerAddress(broker, m.cfg.Listener)
 }
 
 func (id fetcherID) String() string {

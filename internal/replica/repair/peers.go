@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
@@ -72,12 +71,7 @@ func (m *Manager) closeClients() {
 
 // address returns a broker's inter-broker host:port, or "" if the metadata has none.
 func (m *Manager) address(broker int32) string {
-	if b := m.Replicas.Image().Cluster.Broker(broker); b != nil {
-		if e, ok := b.Endpoint(m.Config.InterBrokerListener); ok {
-			return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
-		}
-	}
-	return ""
+	return m.Replicas.Image().Cluster.BrokerAddress(broker, m.Config.InterBrokerListener)
 }
 
 // outcome is the result of an attempt to fill a hole from the other replicas.

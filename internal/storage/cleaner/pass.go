@@ -52,9 +52,8 @@ type pass struct {
 // passStats describes one pass. The times are monotonic.
 type passStats struct {
 	compaction.Stats
-	begun, mapped, ended  time.Duration // when the pass began, completed its offset map, and ended
-	mapMessages, mapBytes int64         // read in the first phase
-	utilization           float64       // how full the offset map was, from 0 to 1
+	begun, ended time.Duration
+	utilization  float64 // how full the offset map was, from 0 to 1
 }
 
 // newPass begins a pass over the selected log, and allocates its offset map.
@@ -181,12 +180,10 @@ func (p *pass) readKeys() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	p.stats.mapBytes += int64(len(chunk))
 	for rest := chunk; len(rest) > 0; {
 		b := record.Batch(rest)
 		b, rest = b[:b.Length()], rest[b.Length():]
-		full, messages, err := p.filter.MapKeys(b, p.dirt.FirstDirty)
-		p.stats.mapMessages += messages
+		full, err := p.filter.MapKeys(b, p.dirt.FirstDirty)
 		if err != nil {
 			return 0, p.locateError(b, err)
 		}
@@ -211,7 +208,6 @@ func (p *pass) readKeys() (int64, error) {
 // endMap ends the first phase, and groups the segments for rewriting.
 func (p *pass) endMap() error {
 	p.mapComplete = true
-	p.stats.mapped = p.env.Monotonic()
 	p.mappedEnd = p.filter.Map.Latest() + 1
 	n := 0
 	for n < len(p.segments) && p.segments[n].Base < p.mappedEnd {

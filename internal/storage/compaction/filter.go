@@ -270,31 +270,26 @@ func (f *Filter) finishBatch(dst []byte, b record.Batch) ([]byte, error) {
 	return dst, nil
 }
 
-// MapKeys adds the keys of a batch's records at or above offset from to the offset map, and counts
-// the records that it has read. Aborted batches and markers add no keys. If the map becomes full,
-// MapKeys stops and returns true, and a later pass handles the remaining records.
-func (f *Filter) MapKeys(b record.Batch, from int64) (full bool, messages int64, err error) {
+// MapKeys adds the keys of a batch's records at or above offset from to the offset map. Aborted
+// batches and markers add no keys. If the map becomes full, MapKeys stops and returns true, and a
+// later pass handles the remaining records.
+func (f *Filter) MapKeys(b record.Batch, from int64) (full bool, err error) {
 	obsolete, err := f.isObsolete(b)
-	switch {
-	case err != nil:
-		return false, 0, err
-	case b.IsControl():
-		messages = 1
-	case obsolete:
-		messages = int64(b.Count())
-	default:
+	if err != nil {
+		return false, err
+	}
+	if !b.IsControl() && !obsolete {
 		if err := f.readRecords(b); err != nil {
-			return false, 0, err
+			return false, err
 		}
 		for i := range f.records {
 			if m := &f.records[i]; m.keyed && m.offset >= from && !f.Map.Put(m.key, m.offset) {
-				return true, messages, nil
+				return true, nil
 			}
-			messages++
 		}
 	}
 	if b.LastOffset() >= from {
 		f.Map.SetLatest(b.LastOffset())
 	}
-	return false, messages, nil
+	return false, nil
 }

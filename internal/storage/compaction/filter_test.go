@@ -129,7 +129,7 @@ func (h *history) clean(
 	f := Filter{Map: m, Transactions: NewTransactions(), Decompressor: new(record.Decompressor)}
 	f.Transactions.Expect(h.index)
 	for _, b := range h.batches {
-		full, _, err := f.MapKeys(b, from)
+		full, err := f.MapKeys(b, from)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -265,10 +265,10 @@ func TestMapKeysSkipsCleanRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := Filter{Map: NewOffsetMap(2*bytesPerSlot, 1, 3), Transactions: NewTransactions()}
-	if full, n, err := f.MapKeys(batch, 11); full || n != 3 || err != nil ||
+	if full, err := f.MapKeys(batch, 11); full || err != nil ||
 		f.Map.Get(digestOf([]byte("a"))) != -1 || f.Map.Get(digestOf([]byte("c"))) != 12 {
-		t.Errorf("full %t, %d messages, %v; a at %d, c at %d",
-			full, n, err, f.Map.Get(digestOf([]byte("a"))), f.Map.Get(digestOf([]byte("c"))))
+		t.Errorf("full %t, %v; a at %d, c at %d",
+			full, err, f.Map.Get(digestOf([]byte("a"))), f.Map.Get(digestOf([]byte("c"))))
 	}
 }
 

@@ -56,7 +56,7 @@ func (d *directory) markStale(file string, tp storage.TopicPartition) {
 	d.staleEntries[file][tp] = struct{}{}
 }
 
-// Directory describes a log directory, for DescribeLogDirs and metrics.
+// Directory describes a log directory, for DescribeLogDirs.
 type Directory struct {
 	Path          string
 	ID            uuid.UUID
@@ -65,8 +65,6 @@ type Directory struct {
 	Cordoned      bool
 	Full          bool           // it refuses the records of producers, or will at the next append
 	Logs          []DirectoryLog // sorted by topic and partition
-	ToLoad        int            // the number of logs that Load has yet to open
-	Uncleanable   int            // the number of logs whose compaction has failed
 }
 
 // DirectoryLog is a log in a directory.
@@ -78,8 +76,6 @@ type DirectoryLog struct {
 	// number of offsets that are still to be copied. For a current log, it is the high watermark
 	// minus the log end offset, but at least 0, so it is normally 0.
 	Lag int64
-	// Start and End are the log start offset and the log end offset.
-	Start, End int64
 }
 
 // LockDirectory excludes other processes from a directory until the lock is closed. The error for a
@@ -113,11 +109,7 @@ func (m *Manager) Directories() []Directory {
 			out[i].Total, out[i].Usable = total, usable
 			out[i].Full = m.opts.Space.Volume(d.Path).IsFullAt(total, usable)
 		}
-		out[i].ToLoad = int(d.toLoad.Load())
 		for _, l := range m.logsIn(d) {
-			if m.cleaner.FailedOn(l) {
-				out[i].Uncleanable++
-			}
 			out[i].Logs = append(out[i].Logs, m.describe(l))
 		}
 	}
@@ -125,10 +117,7 @@ func (m *Manager) Directories() []Directory {
 }
 
 func (m *Manager) describe(l *storage.Log) DirectoryLog {
-	d := DirectoryLog{
-		TopicPartition: l.TopicPartition(), Size: l.Size(), Future: m.Future(l.TopicPartition()) == l,
-		Lag: -1, Start: l.StartOffset(), End: l.EndOffset(),
-	}
+	d := DirectoryLog{TopicPartition: l.TopicPartition(), Size: l.Size(), Future: m.Future(l.TopicPartition()) == l, Lag: -1}
 	switch current := m.Log(l.TopicPartition()); {
 	case !d.Future:
 		d.Lag = max(l.HighWatermark()-l.EndOffset(), 0)
