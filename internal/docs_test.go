@@ -9,7 +9,10 @@ import (
 )
 
 // pages are what a newcomer reads first, relative to the root of the repository.
-var pages = []string{"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "test/*.md", "internal/*/testdata/README.md"}
+var pages = []string{
+	"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "test/*.md", "test/explore/*.md",
+	"internal/*/README.md", "internal/replica/*/README.md", "internal/*/testdata/README.md",
+}
 
 var (
 	// codePath is a file between backquotes, from the root or from internal/. A name without a folder speaks of any such file.

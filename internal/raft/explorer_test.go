@@ -10,7 +10,7 @@ import (
 )
 
 // TestAllHistories checks quorumWorld.harm in every state of a few Quorums, within each bound of
-// testdata/bounds.txt. docs/design/11-testing.md has the assumptions.
+// testdata/bounds.txt. test/explore/README.md has the assumptions.
 func TestAllHistories(t *testing.T) {
 	explore.ForEachBound(t, func(t *testing.T, text explore.Bound) {
 		b := &quorumBound{voters: 3, candidates: maxExploredNodes}

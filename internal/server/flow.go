@@ -9,7 +9,7 @@ import (
 )
 
 // This file bounds the requests that a connection has in progress, and implements rpc.Flow.
-// docs/design/4-streaming.md has the queues before and after this one.
+// internal/replica/flow/README.md has the queues before and after this one.
 
 const (
 	// A connection may have as many bytes in progress as got a response in the last one to two

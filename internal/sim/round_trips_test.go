@@ -12,7 +12,7 @@ import (
 	. "github.com/ottla-io/ottla/test/simtest"
 )
 
-// These tests count round trips in virtual time. docs/performance.md explains each limit.
+// These tests count round trips in virtual time. README.md explains each limit.
 
 const (
 	zoneRoundTrip = 20 * time.Millisecond

@@ -31,7 +31,7 @@ func overloadOneFollower(t *testing.T, seed uint64, recordBytes int, limit time.
 }
 
 // This is the usual history. With some seeds, such as 1, the producers fall out of step and a request times out:
-// see the limits in docs/design/4-streaming.md.
+// see the limits in docs/rare-operations.md.
 func TestOneSlowFollowerOfThreeLeavesTheISR(t *testing.T) {
 	thorough.Only(t)
 	for _, recordBytes := range []int{50_000, 10_000} {

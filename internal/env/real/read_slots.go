@@ -7,7 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// This file decides which slots a read takes. docs/design/5-storage.md has the rule and its reasons.
+// This file decides which slots a read takes. internal/storage/README.md has the rule and its reasons.
 
 const (
 	// yieldingSlots is how many consumers read from a disk while the node needs it for urgent reads. The
