@@ -169,18 +169,9 @@ func (r *Reader) AwaitHighWatermark(ctx context.Context, offset int64) (Watermar
 		case time.Now().After(deadline):
 			return w, fmt.Errorf("%s has not reached offset %d, which another replica has committed", r.Name, offset)
 		}
-		if err := pause(ctx); err != nil {
+		if err := admin.Sleep(ctx, pollInterval); err != nil {
 			return w, err
 		}
-	}
-}
-
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(pollInterval):
-		return nil
 	}
 }
 
@@ -207,7 +198,7 @@ func (r *Reader) fetchRecords(ctx context.Context) (*kmsg.FetchResponseTopicPart
 		case time.Now().After(deadline):
 			return nil, fmt.Errorf("%s has not read offset %d from its remote tier within %v", r.Name, r.next, r.Timeout)
 		}
-		if err := pause(ctx); err != nil {
+		if err := admin.Sleep(ctx, pollInterval); err != nil {
 			return nil, err
 		}
 	}

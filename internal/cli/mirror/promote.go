@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -155,10 +156,8 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 			lastLine = time.Now()
 			fmt.Fprintf(r.Err, "Waiting, with a lag of %d: %s\n", p.Lag, command.Printable(p.Waiting[0]))
 		}
-		select {
-		case <-ctx.Done():
+		if admin.Sleep(ctx, pause) != nil {
 			return errors.New("interrupted; run the command again to continue")
-		case <-time.After(pause):
 		}
 	}
 }

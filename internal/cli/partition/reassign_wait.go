@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/progress"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -56,10 +57,8 @@ func (t *reassignment) wait(ctx context.Context, p *plan) (reached bool, err err
 		case idle.Milliseconds() >= graceMs:
 			return false, nil
 		}
-		select {
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-time.After(pause):
+		if err := admin.Sleep(ctx, pause); err != nil {
+			return false, err
 		}
 	}
 }

@@ -172,9 +172,6 @@ func pace(ctx context.Context, began time.Time, sent int64, rate float64) {
 	if rate == 0 {
 		<-ctx.Done()
 	} else if ahead := duration.Scale(time.Second, float64(sent)/rate) - time.Since(began); ahead > time.Millisecond {
-		select {
-		case <-ctx.Done():
-		case <-time.After(ahead):
-		}
+		_ = admin.Sleep(ctx, ahead) // the caller looks at ctx
 	}
 }

@@ -107,10 +107,8 @@ func (c *checker) repeat(ctx context.Context, v verdict, err error) (verdict, er
 			reported, reportedAt = text.String(), time.Now()
 			fmt.Fprintf(c.client.Err, "%sWaiting.\n", reported)
 		}
-		select {
-		case <-ctx.Done():
+		if admin.Sleep(ctx, pause) != nil {
 			return v, err
-		case <-time.After(pause):
 		}
 		began := time.Now()
 		next, nextErr := c.check(ctx)

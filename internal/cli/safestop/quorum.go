@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 const (
@@ -63,10 +65,8 @@ func (c *checker) watchQuorum(ctx context.Context, first *quorumState, brokers [
 		case isLate:
 			return nil, nil, errors.New("no broker that responds has current metadata")
 		}
-		select {
-		case <-ctx.Done():
-			return nil, nil, ctx.Err()
-		case <-time.After(pollInterval):
+		if err := admin.Sleep(ctx, pollInterval); err != nil {
+			return nil, nil, err
 		}
 		latest, err := c.describeQuorum(ctx)
 		if err != nil {

@@ -148,10 +148,8 @@ func awaitBrokers(s *command.Streams, cmd *cobra.Command, args []string) error {
 		if ctx.Err() == nil {
 			client.Warn("trying again", err)
 		}
-		select {
-		case <-ctx.Done():
+		if admin.Sleep(ctx, 100*time.Millisecond) != nil {
 			return errors.Join(fmt.Errorf("%s did not report %d brokers within %d s", servers, brokers, seconds), err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -107,10 +108,8 @@ func untilParentExits(ctx context.Context) (context.Context, context.CancelFunc)
 	go func() {
 		defer cancel()
 		for os.Getppid() == parent {
-			select {
-			case <-ctx.Done():
+			if admin.Sleep(ctx, 100*time.Millisecond) != nil {
 				return
-			case <-time.After(100 * time.Millisecond):
 			}
 		}
 	}()

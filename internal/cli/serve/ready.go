@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/observe/monitor"
@@ -57,13 +58,8 @@ func ready(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []s
 			fmt.Fprintln(s.Out, "ready")
 			return nil
 		}
-		if time.Since(began) >= wait {
+		if time.Since(began) >= wait || admin.Sleep(ctx, 50*time.Millisecond) != nil {
 			return fmt.Errorf("ottla ready: %w", err)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("ottla ready: %w", err)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
