@@ -256,6 +256,12 @@ func NewAPIVersionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
+// NewQuorumRequest returns a DescribeQuorum request for the metadata log.
+func NewQuorumRequest() *kmsg.DescribeQuorumRequest {
+	topic := kmsg.DescribeQuorumRequestTopic{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
+	return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{topic}}
+}
+
 // FindSeed returns a bootstrap address that responds, or "", for a tool that has its own client, such as a consumer.
 // It tries each address once. It returns an error only for a mistake that such a client would retry for ever, such as
 // a wrong password. Call Options first.

@@ -71,14 +71,19 @@ func (a *Client) DescribeConfigs(ctx context.Context, q ConfigQuery, names []str
 func (a *Client) ConfigValues(ctx context.Context, kind kmsg.ConfigResourceType, key string, names []string) Results[string, string] {
 	values := Results[string, string]{}
 	for name, r := range a.DescribeConfigs(ctx, ConfigQuery{Type: kind, Keys: []string{key}}, names) {
-		values.Set(name, "", r.Err)
-		for _, c := range r.Value {
-			if c.Name == key && c.Value != nil {
-				values.Set(name, *c.Value, r.Err)
-			}
-		}
+		values.Set(name, ValueOf(r.Value, key), r.Err)
 	}
 	return values
+}
+
+// ValueOf returns the value of one of a resource's settings, or "" if it has none.
+func ValueOf(configs []Config, key string) string {
+	for _, c := range configs {
+		if c.Name == key && c.Value != nil {
+			return *c.Value
+		}
+	}
+	return ""
 }
 
 // ConfigChange sets or deletes one setting.

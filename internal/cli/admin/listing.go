@@ -121,7 +121,9 @@ func (a *Client) listByPartition(ctx context.Context, kind CoordinatorType, topi
 	route := a.Leaders()
 	route.moved = slices.Concat(route.moved, coordinatorMoved)
 	results := Each(ctx, route, PartitionsOf(topic), func(n Node, partitions []storage.TopicPartition, out Results[storage.TopicPartition, Done]) error {
-		probe := func(found Offsets) error { return OffsetsAt(ctx, n, -1, partitions, OffsetTimes["earliest"], found) }
+		probe := func(found Offsets) error {
+			return OffsetsAt(ctx, n, -1, 0 /* isolation */, partitions, OffsetTimes["earliest"], found)
+		}
 		if inventsIDs {
 			probe = func(found Offsets) error { return probeCoordinator(ctx, n, kind, partitions, probes, found) }
 		}

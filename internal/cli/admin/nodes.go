@@ -196,7 +196,7 @@ func (a *Client) listNodes(ctx context.Context) (ids []int32, controller int32, 
 		}
 		controller = cluster.ControllerID
 	} else {
-		resp, err := a.metadata(ctx, "listNodes", []string{})
+		resp, err := a.Metadata(ctx, "listNodes", []string{})
 		if err != nil {
 			return nil, -1, err
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// metadata asks for some topics, or for all if names is nil. It creates none.
-func (a *Client) metadata(ctx context.Context, call string, names []string) (*kmsg.MetadataResponse, error) {
+// Metadata asks for some topics, or for all if names is nil. It creates none.
+func (a *Client) Metadata(ctx context.Context, call string, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
@@ -54,7 +54,7 @@ func ListsFencedBrokers(resp *kmsg.MetadataResponse) bool {
 // DescribeTopics returns the metadata of the named topics, or an error for each that is missing or forbidden.
 func (a *Client) DescribeTopics(ctx context.Context, names []string) Results[string, kmsg.MetadataResponseTopic] {
 	return Each(ctx, ToAny[string](a, PartitionsPerRequest), names, func(_ Node, names []string, out Results[string, kmsg.MetadataResponseTopic]) error {
-		resp, err := a.metadata(ctx, "describeTopics", names)
+		resp, err := a.Metadata(ctx, "describeTopics", names)
 		if err != nil {
 			return err
 		}
@@ -113,16 +113,12 @@ func (a *Client) ListOffsets(ctx context.Context, partitions []storage.TopicPart
 // ListIsolatedOffsets is ListOffsets with an isolation level. At level 1, read_committed, the latest offset is the last stable one.
 func (a *Client) ListIsolatedOffsets(ctx context.Context, partitions []storage.TopicPartition, when int64, isolation int8) Offsets {
 	return Each(ctx, a.Leaders(), partitions, func(n Node, partitions []storage.TopicPartition, out Offsets) error {
-		return offsetsAt(ctx, n, -1, isolation, partitions, when, out)
+		return OffsetsAt(ctx, n, -1, isolation, partitions, when, out)
 	})
 }
 
 // OffsetsAt sends one ListOffsets to one broker, and stores the results in out. A consumer's replicaID is -1.
-func OffsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, partitions []storage.TopicPartition, when int64, out Offsets) error {
-	return offsetsAt(ctx, to, replicaID, 0, partitions, when, out)
-}
-
-func offsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, isolation int8, partitions []storage.TopicPartition, when int64, out Offsets) error {
+func OffsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, isolation int8, partitions []storage.TopicPartition, when int64, out Offsets) error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = replicaID, isolation
 	for topic, numbers := range ByTopic(partitions) {
@@ -180,7 +176,7 @@ func SortedPartitions[V any](m map[storage.TopicPartition]V) []storage.TopicPart
 
 // Topics returns the metadata of all topics that the user may describe.
 func (a *Client) Topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
-	resp, err := a.metadata(ctx, "listTopics", nil)
+	resp, err := a.Metadata(ctx, "listTopics", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -142,24 +142,18 @@ func (t *configs) alterResource(ctx context.Context, added map[string]string, de
 			return fmt.Errorf("logger %s is unknown; list the loggers with --describe", strings.Join(unknown, ","))
 		}
 	}
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = resourceTypes[kind].code, name
-	op := func(key string, value *string, op kmsg.IncrementalAlterConfigOp) {
-		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Value, c.Op = key, value, op
-		r.Configs = append(r.Configs, c)
-	}
+	var changes []admin.ConfigChange
 	for _, key := range deleted {
-		op(key, nil, kmsg.IncrementalAlterConfigOpDelete)
+		changes = append(changes, admin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
 	}
 	for _, key := range slices.Sorted(maps.Keys(added)) {
-		op(key, kmsg.StringPtr(added[key]), kmsg.IncrementalAlterConfigOpSet)
+		changes = append(changes, admin.ConfigChange{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: new(added[key])})
 		// A broker stores any key. This is no error, because the broker may be newer than the tool.
 		if kind == entityBrokers && config.IsMisspelledOwn(key) {
 			fmt.Fprintf(t.Err, "Warning: %s\n", config.UnknownSetting(key))
 		}
 	}
-	return t.alterOne(ctx, r)
+	return t.alterOne(ctx, kind, name, changes)
 }
 
 // others are the keys that do not belong to what may be changed.

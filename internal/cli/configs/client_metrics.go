@@ -109,28 +109,26 @@ func (t *configs) alterMetrics(ctx context.Context, name string) error {
 	if command.Given(t.cmd, "generate-name") {
 		name = uuid.Draw(func(b []byte) { _, _ = rand.Read(b) }).String()
 	}
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeClientMetrics, name
+	var changes []admin.ConfigChange
 	for _, change := range metricsChanges {
 		if !command.Given(t.cmd, change[0]) {
 			continue
 		}
-		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		value := command.Text(t.cmd, change[0])
-		if c.Name, c.Value = change[1], &value; value == "" {
+		c := admin.ConfigChange{Name: change[1], Value: new(command.Text(t.cmd, change[0]))}
+		if *c.Value == "" {
 			c.Op = kmsg.IncrementalAlterConfigOpDelete
 		}
-		r.Configs = append(r.Configs, c)
+		changes = append(changes, c)
 	}
-	if err := t.alterOne(ctx, r); err != nil {
+	if err := t.alterOne(ctx, entityClientMetrics, name, changes); err != nil {
 		return err
 	}
 	fmt.Fprintf(t.Out, "Altered client metrics config for %s.\n", name)
 	return nil
 }
 
-func (t *configs) alterOne(ctx context.Context, r kmsg.IncrementalAlterConfigsRequestResource) error {
-	return t.AlterConfigs(ctx, r.ResourceType, map[string][]admin.ConfigChange{r.ResourceName: r.Configs})[r.ResourceName].Err
+func (t *configs) alterOne(ctx context.Context, kind, name string, changes []admin.ConfigChange) error {
+	return t.AlterConfigs(ctx, resourceTypes[kind].code, map[string][]admin.ConfigChange{name: changes})[name].Err
 }
 
 func (t *configs) deleteMetrics(ctx context.Context, name string) error {
@@ -138,14 +136,11 @@ func (t *configs) deleteMetrics(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeClientMetrics, name
+	var changes []admin.ConfigChange
 	for _, setting := range old {
-		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Op = setting.Name, kmsg.IncrementalAlterConfigOpDelete
-		r.Configs = append(r.Configs, c)
+		changes = append(changes, admin.ConfigChange{Name: setting.Name, Op: kmsg.IncrementalAlterConfigOpDelete})
 	}
-	if err := t.alterOne(ctx, r); err != nil {
+	if err := t.alterOne(ctx, entityClientMetrics, name, changes); err != nil {
 		return err
 	}
 	fmt.Fprintf(t.Out, "Deleted client metrics config for %s.\n", name)

@@ -53,9 +53,7 @@ func (c *checker) read(what string, err error) (ok bool) {
 }
 
 func (c *checker) checkVersion(ctx context.Context, broker int32) error {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", command.OttlaVersion()
-	resp, err := c.client.AskNode(ctx, broker, "describeFeatures", req)
+	resp, err := c.client.AskNode(ctx, broker, "describeFeatures", admin.NewAPIVersionsRequest())
 	if err != nil {
 		return err
 	}
@@ -96,9 +94,7 @@ func (r *report) judgeFeatures(broker int32, v *kmsg.ApiVersionsResponse) {
 }
 
 func (c *checker) checkQuorum(ctx context.Context) error {
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
-	resp, err := c.client.Ask(ctx, "describeMetadataQuorum", req)
+	resp, err := c.client.Ask(ctx, "describeMetadataQuorum", admin.NewQuorumRequest())
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
@@ -72,27 +73,18 @@ func (c *checker) storedTopics(ctx context.Context) map[string]bool {
 	return topics
 }
 
-func valueOf(r resource, key string) string {
-	for _, e := range r.Configs {
-		if e.Name == key && e.Value != nil {
-			return *e.Value
-		}
-	}
-	return ""
-}
-
 func (f *topicFindings) addSettings(r resource) {
 	own, _ := layer(r, kmsg.ConfigSourceDynamicTopicConfig)
 	for _, i := range config.IgnoredIn(config.ScopeTopic, own) {
 		f.ignored[i] = append(f.ignored[i], r.ResourceName)
 	}
-	if valueOf(r, "remote.storage.enable") == "true" {
+	if admin.ValueOf(r.Configs, "remote.storage.enable") == "true" {
 		f.tiered = append(f.tiered, r.ResourceName)
 	}
 }
 
 func (f *topicFindings) addPartitions(node int32, r resource, partitions []kmsg.MetadataResponseTopicPartition) {
-	minISR, _ := strconv.Atoi(valueOf(r, "min.insync.replicas"))
+	minISR, _ := strconv.Atoi(admin.ValueOf(r.Configs, "min.insync.replicas"))
 	for _, p := range partitions {
 		switch name := (layout.TopicPartition{Topic: r.ResourceName, Partition: p.Partition}).String(); {
 		case p.Leader < 0:

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -23,16 +21,16 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m mirrora
 	if err := cmp.Or(includeErr, excludeErr); err != nil {
 		return 0, err
 	}
-	resp, err := source.Ask(ctx, "Metadata", kmsg.NewPtrMetadataRequest())
+	resp, err := source.Metadata(ctx, "Metadata", nil)
 	if err != nil {
 		return 0, fmt.Errorf("cannot list the source's topics: %w", err)
 	}
-	here, err := r.Ask(ctx, "Metadata", kmsg.NewPtrMetadataRequest())
+	here, err := r.Metadata(ctx, "Metadata", nil)
 	if err != nil {
 		return 0, err
 	}
 	isHere := map[string]bool{}
-	for _, t := range here.(*kmsg.MetadataResponse).Topics {
+	for _, t := range here.Topics {
 		isHere[*cmp.Or(t.Topic, new(""))] = true
 	}
 	ours, areAllPromoted := map[string]mirrorapi.Topic{}, len(m.Topics) > 0
@@ -40,7 +38,7 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m mirrora
 		ours[t.Name], areAllPromoted = t, areAllPromoted && t.IsPromoted
 	}
 	var lines []string
-	for _, theirs := range resp.(*kmsg.MetadataResponse).Topics {
+	for _, theirs := range resp.Topics {
 		if theirs.Topic == nil || len(only) > 0 && !slices.Contains(only, *theirs.Topic) {
 			continue
 		}

@@ -39,19 +39,6 @@ func newReader(client *admin.Client, side, topic string, index int32) *reader {
 	return r
 }
 
-func metadataOf(ctx context.Context, client *admin.Client, topics ...string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{}
-	for _, name := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	resp, err := client.Ask(ctx, "Metadata", req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.(*kmsg.MetadataResponse), nil
-}
-
 func isCompacted(ctx context.Context, client *admin.Client, topic string) (bool, error) {
 	policy, err := client.ConfigValues(ctx, kmsg.ConfigResourceTypeTopic, "cleanup.policy", []string{topic}).Get(topic)
 	return strings.Contains(policy, "compact"), err
@@ -85,7 +72,7 @@ func (r *reader) logEnd(ctx context.Context) (int64, error) {
 
 // open finds the partition's leader and its offsets.
 func (r *reader) open(ctx context.Context) error {
-	metadata, err := metadataOf(ctx, r.client, r.Topic)
+	metadata, err := r.client.Metadata(ctx, "Metadata", []string{r.Topic})
 	if err != nil {
 		return err
 	}

@@ -133,7 +133,7 @@ func (r *run) dialCluster(ctx context.Context, addresses string, properties map[
 	if err != nil {
 		return nil, err
 	}
-	metadata, err := metadataOf(ctx, client)
+	metadata, err := client.Metadata(ctx, "Metadata", []string{})
 	if err == nil && *cmp.Or(metadata.ClusterID, new("")) != id {
 		err = fmt.Errorf("%s is not cluster %s", command.Printable(addresses), command.Printable(id))
 	}

@@ -44,16 +44,14 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 	}
 	defer a.Close()
 	a.Hurry = a.ShortWait()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{}
-	answer, err := a.Ask(ctx, "metadata", req)
+	metadata, err := a.Metadata(ctx, "metadata", []string{})
 	if admin.Rejected(err) || admin.CauseOf(err) == admin.NotServed || errors.Is(err, admin.ErrTwoClusters) {
 		return err
 	} else if err != nil {
 		return fmt.Errorf("cannot fetch metadata from %s; check --bootstrap-server", strings.Join(a.Seeds, ", "))
 	}
 	var brokers []kmsg.DescribeClusterResponseBroker
-	for _, b := range admin.ServingBrokers(answer.(*kmsg.MetadataResponse)) {
+	for _, b := range metadata.Brokers {
 		brokers = append(brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
 	slices.SortFunc(brokers, func(x, y kmsg.DescribeClusterResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })

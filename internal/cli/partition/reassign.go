@@ -244,21 +244,8 @@ func (p *plan) topics() []string {
 	return slices.Compact(names)
 }
 
-// moving is a partition that is being reassigned.
-type moving struct{ replicas, adding, removing []int32 }
-
-// current are the reassignments under way in the cluster.
-func (t *reassignment) current(ctx context.Context) (map[storage.TopicPartition]moving, error) {
-	running, err := t.Reassignments(ctx)
-	found := map[storage.TopicPartition]moving{}
-	for tp, r := range running {
-		found[tp] = moving{r.Replicas, r.AddingReplicas, r.RemovingReplicas}
-	}
-	return found, err
-}
-
 func listReassignments(ctx context.Context, t *reassignment) error {
-	current, err := t.current(ctx)
+	current, err := t.Reassignments(ctx)
 	if err != nil {
 		return err
 	}
@@ -269,12 +256,12 @@ func listReassignments(ctx context.Context, t *reassignment) error {
 	fmt.Fprintln(t.Out, "Current partition reassignments:")
 	for _, tp := range admin.SortedPartitions(current) {
 		m := current[tp]
-		fmt.Fprintf(t.Out, "%s: replicas: %s.", tp, admin.JoinIDs(m.replicas))
-		if len(m.adding) > 0 {
-			fmt.Fprintf(t.Out, " adding: %s.", admin.JoinIDs(m.adding))
+		fmt.Fprintf(t.Out, "%s: replicas: %s.", tp, admin.JoinIDs(m.Replicas))
+		if len(m.AddingReplicas) > 0 {
+			fmt.Fprintf(t.Out, " adding: %s.", admin.JoinIDs(m.AddingReplicas))
 		}
-		if len(m.removing) > 0 {
-			fmt.Fprintf(t.Out, " removing: %s.", admin.JoinIDs(m.removing))
+		if len(m.RemovingReplicas) > 0 {
+			fmt.Fprintf(t.Out, " removing: %s.", admin.JoinIDs(m.RemovingReplicas))
 		}
 		fmt.Fprintln(t.Out)
 	}

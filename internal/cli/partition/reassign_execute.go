@@ -28,7 +28,7 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 	if err := p.check(); err != nil {
 		return err
 	}
-	current, err := t.current(ctx)
+	current, err := t.Reassignments(ctx)
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ const (
 )
 
 // throttle limits what the plan is about to move, if it is asked to.
-func (t *reassignment) throttle(ctx context.Context, p *plan, current map[storage.TopicPartition]moving, before assignment) error {
+func (t *reassignment) throttle(ctx context.Context, p *plan, current map[storage.TopicPartition]admin.Reassignment, before assignment) error {
 	between, err := command.Int64(t.cmd, "throttle")
 	if err != nil {
 		return err
@@ -240,11 +240,11 @@ func (t *reassignment) throttle(ctx context.Context, p *plan, current map[storag
 }
 
 // movement says between which replicas data will flow, as settings of the topics, and which brokers take part. What moves already counts, too.
-func movement(p *plan, current map[storage.TopicPartition]moving, before assignment) (topics map[string]configValues, brokers []int32) {
+func movement(p *plan, current map[storage.TopicPartition]admin.Reassignment, before assignment) (topics map[string]configValues, brokers []int32) {
 	from, to := assignment{}, assignment{}
 	for tp, m := range current {
-		from[tp] = slices.DeleteFunc(slices.Clone(m.replicas), func(id int32) bool { return slices.Contains(m.adding, id) })
-		to[tp] = m.adding
+		from[tp] = slices.DeleteFunc(slices.Clone(m.Replicas), func(id int32) bool { return slices.Contains(m.AddingReplicas, id) })
+		to[tp] = m.AddingReplicas
 	}
 	for _, tp := range p.partitions {
 		if from[tp] == nil {

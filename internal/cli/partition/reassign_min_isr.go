@@ -14,7 +14,7 @@ import (
 
 // warnBelowMinISR warns if a plan adds a replica to a partition with fewer replicas than min.insync.replicas,
 // unless all its old and new brokers confirm that this is safe; see admin.MinISRExcludesAdding.
-func (t *reassignment) warnBelowMinISR(ctx context.Context, p *plan, current map[storage.TopicPartition]moving, before assignment) {
+func (t *reassignment) warnBelowMinISR(ctx context.Context, p *plan, current map[storage.TopicPartition]admin.Reassignment, before assignment) {
 	minISR, confirmed := t.minISRs(ctx, p.topics()), map[int32]bool{}
 	isUnconfirmed := func(id int32) bool {
 		if _, asked := confirmed[id]; !asked {
@@ -25,7 +25,7 @@ func (t *reassignment) warnBelowMinISR(ctx context.Context, p *plan, current map
 	}
 	atRisk := assignment{}
 	for _, tp := range p.partitions {
-		old := slices.DeleteFunc(slices.Clone(before[tp]), func(id int32) bool { return slices.Contains(current[tp].adding, id) })
+		old := slices.DeleteFunc(slices.Clone(before[tp]), func(id int32) bool { return slices.Contains(current[tp].AddingReplicas, id) })
 		adds := slices.ContainsFunc(p.replicas[tp], func(id int32) bool { return !slices.Contains(old, id) })
 		if adds && len(old) < minISR[tp.Topic] && slices.ContainsFunc(slices.Concat(old, p.replicas[tp]), isUnconfirmed) {
 			atRisk[tp] = old

@@ -27,7 +27,7 @@ func verifyReassignment(ctx context.Context, t *reassignment) error {
 
 // verify prints the state of a plan, and removes the throttles if nothing moves any more.
 func (t *reassignment) verify(ctx context.Context, p *plan) error {
-	current, err := t.current(ctx)
+	current, err := t.Reassignments(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (t *reassignment) verify(ctx context.Context, p *plan) error {
 }
 
 // printProgress tells of each partition of the plan whether it has the replicas that it was to get.
-func (t *reassignment) printProgress(ctx context.Context, p *plan, current map[storage.TopicPartition]moving) error {
+func (t *reassignment) printProgress(ctx context.Context, p *plan, current map[storage.TopicPartition]admin.Reassignment) error {
 	fmt.Fprintln(t.Out, "Status of partition reassignment:")
 	now, missing, err := t.lookUp(ctx, p.topics())
 	for _, tp := range admin.SortedPartitions(p.replicas) {
@@ -140,13 +140,13 @@ func cancelReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
-	current, err := t.current(ctx)
+	current, err := t.Reassignments(ctx)
 	if err != nil {
 		return err
 	}
 	active := assignment{}
 	for _, tp := range p.partitions {
-		if m := current[tp]; len(m.adding)+len(m.removing) > 0 {
+		if m := current[tp]; len(m.AddingReplicas)+len(m.RemovingReplicas) > 0 {
 			active[tp] = nil
 		}
 	}

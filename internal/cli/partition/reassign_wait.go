@@ -65,13 +65,13 @@ func (t *reassignment) wait(ctx context.Context, p *plan) (reached bool, err err
 
 // planState is how far a plan has come.
 type planState struct {
-	moving  map[storage.TopicPartition]moving // the zero value for a move between directories
+	moving  map[storage.TopicPartition]admin.Reassignment // the zero value for a move between directories
 	reached bool
 }
 
 func (t *reassignment) pollPlan(ctx context.Context, p *plan) (planState, error) {
-	s := planState{moving: map[storage.TopicPartition]moving{}}
-	current, err := t.current(ctx)
+	s := planState{moving: map[storage.TopicPartition]admin.Reassignment{}}
+	current, err := t.Reassignments(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -81,7 +81,7 @@ func (t *reassignment) pollPlan(ctx context.Context, p *plan) (planState, error)
 	}
 	for _, d := range dirs {
 		if d.future != "" {
-			s.moving[d.TopicPartition] = moving{}
+			s.moving[d.TopicPartition] = admin.Reassignment{}
 		}
 	}
 	for _, tp := range p.partitions {
@@ -101,16 +101,16 @@ func (t *reassignment) pollPlan(ctx context.Context, p *plan) (planState, error)
 func (t *reassignment) bytesLeft(ctx context.Context, p *plan, s planState) (left int64) {
 	var brokers []int32
 	for tp, m := range s.moving {
-		brokers = append(append(brokers, m.replicas...), p.replicas[tp]...)
+		brokers = append(append(brokers, m.Replicas...), p.replicas[tp]...)
 	}
 	slices.Sort(brokers)
 	current, future := t.replicaSizes(ctx, slices.Compact(brokers))
 	for tp, m := range s.moving {
 		var full int64
-		for _, id := range m.replicas {
+		for _, id := range m.Replicas {
 			full = max(full, current[replicaOf{tp, id}])
 		}
-		for _, id := range m.adding {
+		for _, id := range m.AddingReplicas {
 			left += full - current[replicaOf{tp, id}]
 		}
 	}

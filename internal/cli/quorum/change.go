@@ -152,8 +152,7 @@ func (c *Address) addVoter(ctx context.Context, v voterset.Voter) error {
 }
 
 func hasVoter(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) bool {
-	topics := []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
-	resp, err := (&kmsg.DescribeQuorumRequest{Topics: topics}).RequestWith(ctx, a)
+	resp, err := admin.NewQuorumRequest().RequestWith(ctx, a)
 	q := &View{}
 	return err == nil && q.read(resp) == nil && slices.ContainsFunc(q.Voters, func(r Replica) bool { return r.ID == key.ID && r.dir == key.DirectoryID })
 }

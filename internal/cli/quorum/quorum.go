@@ -171,12 +171,7 @@ func (q *View) Load(ctx context.Context, c *Address) error {
 		return err
 	}
 	q.clusterID = cluster.ClusterID
-	quorumReq := kmsg.NewPtrDescribeQuorumRequest()
-	rt := kmsg.NewDescribeQuorumRequestTopic()
-	rt.Topic = "__cluster_metadata"
-	rt.Partitions = append(rt.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
-	quorumReq.Topics = append(quorumReq.Topics, rt)
-	answer, err := a.Ask(ctx, "describeMetadataQuorum", quorumReq)
+	answer, err := a.Ask(ctx, "describeMetadataQuorum", admin.NewQuorumRequest())
 	if err != nil {
 		return err
 	}

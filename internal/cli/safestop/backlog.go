@@ -56,7 +56,7 @@ func (b *broker) latestOffsets(
 ) (map[storage.TopicPartition]int64, error) {
 	listed := admin.Offsets{}
 	for batch := range slices.Chunk(admin.SortedPartitions(partitions), admin.PartitionsPerRequest) {
-		if err := admin.OffsetsAt(ctx, b, replicaID, batch, latestOffset, listed); err != nil {
+		if err := admin.OffsetsAt(ctx, b, replicaID, 0 /* isolation */, batch, latestOffset, listed); err != nil {
 			return nil, fmt.Errorf("list the offsets on broker %d: %w", b.id, err)
 		}
 	}

@@ -24,11 +24,7 @@ type (
 )
 
 func (c *checker) describeQuorum(ctx context.Context) (*quorumState, error) {
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
-		Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
-	}}
-	answer, err := c.client.Ask(ctx, "describeMetadataQuorum", req)
+	answer, err := c.client.Ask(ctx, "describeMetadataQuorum", admin.NewQuorumRequest())
 	if err != nil {
 		return nil, fmt.Errorf("the state of the quorum is unknown: %w", err)
 	}

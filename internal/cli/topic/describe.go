@@ -143,7 +143,7 @@ func (t *topics) print(d *topicDescription) {
 
 // inTrouble says whether one of the reports asked for shows the partition.
 func (t *topics) inTrouble(p *partitionDescription, c topicConfigs) bool {
-	minISR, err := strconv.Atoi(c.value("min.insync.replicas"))
+	minISR, err := strconv.Atoi(admin.ValueOf(c, "min.insync.replicas"))
 	return (command.Given(t.cmd, "under-replicated-partitions") && p.replicationFactor() > len(p.isr)) ||
 		(command.Given(t.cmd, "under-min-isr-partitions") && (p.leader < 0 || len(p.isr) < minISR)) ||
 		(command.Given(t.cmd, "at-min-isr-partitions") && err == nil && len(p.isr) == minISR) ||
@@ -260,15 +260,6 @@ func (c topicConfigs) own() bool {
 	return slices.ContainsFunc(c, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
 		return e.Source != kmsg.ConfigSourceDefaultConfig
 	})
-}
-
-func (c topicConfigs) value(name string) string {
-	for _, e := range c {
-		if e.Name == name && e.Value != nil {
-			return *e.Value
-		}
-	}
-	return ""
 }
 
 func (c topicConfigs) String() string {
