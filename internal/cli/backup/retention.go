@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/logging/plural"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
 )
 
 func newApplyRetention(s *command.Streams) *cobra.Command {
@@ -61,21 +62,12 @@ func (s *session) applyRetention() error {
 func (s *session) applyRetentionLine(p *restore.Plan) string {
 	words := []string{"ottla backup apply-retention"}
 	for _, flag := range command.GivenOf(s.cmd, "bootstrap-server", "command-config", "store", "store-config", "topics", "exclude") {
-		words = append(words, "--"+flag, shellWord(command.Text(s.cmd, flag)))
+		words = append(words, "--"+flag, cutover.ShellWord(command.Text(s.cmd, flag)))
 	}
 	for _, t := range p.Topics {
 		if t.Name != t.StoredName {
-			words = append(words, "--rename", shellWord(t.StoredName+"="+t.Name))
+			words = append(words, "--rename", cutover.ShellWord(t.StoredName+"="+t.Name))
 		}
 	}
 	return strings.Join(append(words, "--at", archive.FormatTime(p.TimeMs)), " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w.=,:/-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

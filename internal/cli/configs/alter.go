@@ -261,15 +261,6 @@ func scramMechanism(name string) *scram {
 	return nil
 }
 
-func scramName(code int8) string {
-	for _, m := range scrams {
-		if m.code == code {
-			return m.name
-		}
-	}
-	return "UNKNOWN"
-}
-
 var scramText = regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
 
 // lateIterations matches a password that has swallowed the number of iterations.

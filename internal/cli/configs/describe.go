@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -320,7 +321,7 @@ func (t *configs) describeCredentials(ctx context.Context) error {
 		}
 		var credentials []string
 		for _, c := range u.CredentialInfos {
-			credentials = append(credentials, fmt.Sprintf("%s=iterations=%d", scramName(c.Mechanism), c.Iterations))
+			credentials = append(credentials, fmt.Sprintf("%s=iterations=%d", kadm.ScramMechanism(c.Mechanism), c.Iterations))
 		}
 		fmt.Fprintf(t.Out, "SCRAM credential configs for user-principal '%s' are %s\n", u.User, strings.Join(credentials, ", "))
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
@@ -67,7 +68,7 @@ func quotaJSON(q kmsg.DescribeClientQuotasResponseEntry) entityJSON {
 func credentialsJSON(u kmsg.DescribeUserSCRAMCredentialsResponseResult) entityJSON {
 	out := newEntityJSON(entityUsers, u.User, admin.AnswerError(u.ErrorCode, u.ErrorMessage))
 	for _, c := range u.CredentialInfos {
-		out.Configs = append(out.Configs, settingJSON{Name: scramName(c.Mechanism), Value: new(fmt.Sprint("iterations=", c.Iterations)), Source: "SCRAM"})
+		out.Configs = append(out.Configs, settingJSON{Name: kadm.ScramMechanism(c.Mechanism).String(), Value: new(fmt.Sprint("iterations=", c.Iterations)), Source: "SCRAM"})
 	}
 	return out
 }

@@ -219,10 +219,8 @@ type column struct {
 
 // printColumns writes rows, the titles first, each behind a line break; columns without a width are as wide as their text.
 func printColumns(t *groupTool, rows [][]string) {
-	for _, row := range rows {
-		fmt.Fprintf(t.Out, "\n%s", strings.Join(row, " "))
-	}
 	fmt.Fprintln(t.Out)
+	t.printLines(rows)
 }
 
 // table pads the cells of rows to their columns. Those whose width is negative grow with what is in them.
@@ -256,7 +254,7 @@ func (t *groupTool) offsetRows(v groupView) [][]string {
 		if p.offset >= 0 && p.end >= 0 {
 			lag = strconv.FormatInt(p.lag, 10)
 		}
-		rows = append(rows, []string{v.id, p.Topic, numberText(p.Partition), epochText(p.leaderEpoch), numberText(p.offset), numberText(p.end), lag,
+		rows = append(rows, []string{v.id, p.Topic, numberText(p.Partition), numberText(p.leaderEpoch), numberText(p.offset), numberText(p.end), lag,
 			orDash(m.id), orDash(m.host), orDash(m.client)})
 	}
 	byPartition := map[storage.TopicPartition]partitionProgress{}
@@ -278,27 +276,22 @@ func (t *groupTool) offsetRows(v groupView) [][]string {
 }
 
 func (t *groupTool) printMembers(v groupView) {
-	columns := []column{{-15, "GROUP"}, {-15, "CONSUMER-ID"}, {-17, "GROUP-INSTANCE-ID"}, {-15, "HOST"}, {-15, "CLIENT-ID"}, {15, "#PARTITIONS"}}
+	columns := []column{{-15, "GROUP"}, {-15, "CONSUMER-ID"}, {-17, "GROUP-INSTANCE-ID"}, {-15, "HOST"}, {-15, "CLIENT-ID"}, {15, "#PARTITIONS"},
+		{15, "+CURRENT-EPOCH"}, {-20, "+CURRENT-ASSIGNMENT"}, {15, "+TARGET-EPOCH"}, {-20, "+TARGET-ASSIGNMENT"}}
 	var rows [][]string
 	static, classic, consumer := false, false, false
 	for _, m := range v.members {
 		static = static || m.instance != ""
 		classic, consumer = classic || m.upgraded == 0, consumer || m.upgraded == 1
 	}
-	verbose, mixed := command.Given(t.cmd, "verbose"), classic && consumer
-	if verbose {
-		columns = append(columns, column{15, "CURRENT-EPOCH"}, column{-20, "CURRENT-ASSIGNMENT"},
-			column{15, "TARGET-EPOCH"}, column{-20, "TARGET-ASSIGNMENT"})
-	}
-	if verbose && mixed {
-		columns = append(columns, column{0, "UPGRADED"})
+	mixed := classic && consumer
+	if mixed {
+		columns = append(columns, column{0, "+UPGRADED"})
 	}
 	for _, m := range v.members {
-		row := []string{v.id, m.id, m.instance, m.host, m.client, strconv.Itoa(m.size())}
-		if verbose {
-			row = append(row, epochText(m.epoch), assignmentText(m.assigned), epochText(v.targetEpoch), assignmentText(m.target))
-		}
-		if verbose && mixed {
+		row := []string{v.id, m.id, m.instance, m.host, m.client, strconv.Itoa(m.size()),
+			numberText(m.epoch), assignmentText(m.assigned), numberText(v.targetEpoch), assignmentText(m.target)}
+		if mixed {
 			row = append(row, strconv.FormatBool(m.upgraded == 1))
 		}
 		rows = append(rows, row)
@@ -310,11 +303,11 @@ func (t *groupTool) printMembers(v groupView) {
 		}
 	}
 	end := " "
-	if verbose {
+	if command.Given(t.cmd, "verbose") {
 		end = ""
 	}
 	fmt.Fprintln(t.Out)
-	for _, row := range table(columns, rows) {
+	for _, row := range t.grid(columns, rows) {
 		fmt.Fprintf(t.Out, "%s%s\n", strings.Join(row, " "), end)
 	}
 }
@@ -331,10 +324,7 @@ func assignmentText(assigned kadm.TopicsSet) string {
 func (t *groupTool) printState(v groupView) {
 	coordinator := fmt.Sprintf("%s  (%d)", v.coordinator.Address, v.coordinator.ID)
 	columns := []column{{-15, "GROUP"}, {-25, "COORDINATOR (ID)"}, {20, "ASSIGNMENT-STRATEGY"}, {20, "STATE"},
-		{15, "GROUP-EPOCH"}, {25, "TARGET-ASSIGNMENT-EPOCH"}, {0, "#MEMBERS"}}
-	row := []string{v.id, coordinator, orDash(v.assignor), v.state, epochText(v.epoch), epochText(v.targetEpoch), strconv.Itoa(len(v.members))}
-	if !command.Given(t.cmd, "verbose") {
-		columns, row = slices.Delete(columns, 4, 6), slices.Delete(row, 4, 6)
-	}
-	printColumns(t, table(columns, [][]string{row}))
+		{15, "+GROUP-EPOCH"}, {25, "+TARGET-ASSIGNMENT-EPOCH"}, {0, "#MEMBERS"}}
+	row := []string{v.id, coordinator, orDash(v.assignor), v.state, numberText(v.epoch), numberText(v.targetEpoch), strconv.Itoa(len(v.members))}
+	printColumns(t, t.grid(columns, [][]string{row}))
 }

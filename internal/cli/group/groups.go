@@ -7,7 +7,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -274,17 +273,4 @@ func deleteGroups(ctx context.Context, t *groupTool) error {
 }
 
 // orDash is a text, or - where there is none.
-func orDash(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
-}
-
-// epochText is an epoch, or - where the protocol of the group has none.
-func epochText(epoch int32) string {
-	if epoch < 0 {
-		return "-"
-	}
-	return strconv.Itoa(int(epoch))
-}
+func orDash(text string) string { return cmp.Or(text, "-") }

@@ -133,17 +133,17 @@ func electionPartitions(cmd *cobra.Command) ([]storage.TopicPartition, error) {
 		partitions = append(partitions, tp)
 	}
 	if len(twice) > 0 {
-		return nil, fmt.Errorf("the file lists partition %s twice", joinPartitions("", twice, ""))
+		return nil, fmt.Errorf("the file lists partition %s twice", joinPartitions(twice))
 	}
 	return partitions, nil
 }
 
-func joinPartitions(before string, partitions []storage.TopicPartition, behind string) string {
+func joinPartitions(partitions []storage.TopicPartition) string {
 	names := make([]string, len(partitions))
 	for i, tp := range partitions {
 		names[i] = tp.String()
 	}
-	return before + strings.Join(names, ", ") + behind
+	return strings.Join(names, ", ")
 }
 
 // partitionResults say what became of each partition of a change.
@@ -200,10 +200,10 @@ func elect(ctx context.Context, a *admin.Client, kind string, partitions []stora
 		}
 	}
 	if len(succeeded) > 0 {
-		fmt.Fprintf(a.Out, "Successfully completed leader election (%s) for partitions %s\n", kind, joinPartitions("", succeeded, ""))
+		fmt.Fprintf(a.Out, "Successfully completed leader election (%s) for partitions %s\n", kind, joinPartitions(succeeded))
 	}
 	if len(needless) > 0 {
-		fmt.Fprintf(a.Out, "Valid replica already elected for partitions %s\n", joinPartitions("", needless, ""))
+		fmt.Fprintf(a.Out, "Valid replica already elected for partitions %s\n", joinPartitions(needless))
 	}
 	for _, tp := range failed {
 		fmt.Fprintf(a.Out, "Error completing leader election (%s) for partition: %s: %s\n", kind, tp, admin.WithClass(results[tp].Err))

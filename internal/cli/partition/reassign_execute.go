@@ -72,7 +72,7 @@ func plural(n int) string {
 }
 
 func joinedPartitions[V any](of map[storage.TopicPartition]V) string {
-	return strings.ReplaceAll(joinPartitions("", admin.SortedPartitions(of), ""), ", ", ",")
+	return strings.ReplaceAll(joinPartitions(admin.SortedPartitions(of)), ", ", ",")
 }
 
 // existing is where the partitions of a plan are now. All must exist, as must the brokers that are to have them.

@@ -293,7 +293,7 @@ func (q *View) printReplication(w io.Writer, human bool, nowMs int64) error {
 			return err
 		}
 	}
-	return printTable(w, rows)
+	return command.PrintTable(w, rows)
 }
 
 // quorumTime is a time of the leader's clock in milliseconds, as a number or as how long ago that was.
@@ -306,25 +306,6 @@ func quorumTime(ms int64, what string, human bool, nowMs int64) (string, error) 
 			what, ms, nowMs)
 	}
 	return fmt.Sprintf("%d ms ago", nowMs-ms), nil
-}
-
-// printTable prints rows as Kafka's tools do: columns padded to the widest cell, each followed by a tab.
-func printTable(w io.Writer, rows [][]string) error {
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], len(cell))
-		}
-	}
-	var out strings.Builder
-	for _, row := range rows {
-		for i, cell := range row {
-			fmt.Fprintf(&out, "%-*s\t", widths[i], cell)
-		}
-		out.WriteByte('\n')
-	}
-	_, err := io.WriteString(w, out.String())
-	return err
 }
 
 const quorumSubcommands = "describe, add-controller, remove-controller or recover"

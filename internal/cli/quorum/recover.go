@@ -167,7 +167,7 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 		rows = append(rows, []string{strconv.Itoa(int(r.Key.ID)), r.Key.DirectoryID.String(), voter, strconv.Itoa(int(r.LastEpoch)),
 			strconv.FormatInt(r.EndOffset, 10), timeText(r.LastAppend), snapshotText(r.Snapshot), r.Dir})
 	}
-	if err := printTable(w, rows); err != nil {
+	if err := command.PrintTable(w, rows); err != nil {
 		return err
 	}
 	ids := make([]string, 0, voters.Len())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 // cancelFlights reverts those of the moves that still run. It leaves one running that has no old
@@ -100,7 +101,7 @@ func (r *run) restoreOrders(ctx context.Context, liftsCordon bool) error {
 			return err
 		}
 		if !liftsCordon || time.Now().After(deadline) {
-			r.warn("Up to %s may have another preferred leader than before: %v", count(len(r.cancelled), "partition"), err)
+			r.warn("Up to %s may have another preferred leader than before: %v", plural.Count(len(r.cancelled), "partition"), err)
 			return nil
 		}
 		if err := admin.Sleep(ctx, pause); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 const (
@@ -258,7 +259,7 @@ func (r *run) abort(ctx context.Context, cause error) error {
 func (r *run) leftovers() string {
 	text := "The finished moves stay"
 	if len(r.unstopped) > 0 {
-		text += fmt.Sprintf(", %s could not be cancelled", count(len(r.unstopped), "move"))
+		text += fmt.Sprintf(", %s could not be cancelled", plural.Count(len(r.unstopped), "move"))
 	}
 	if down := r.unrestoredBrokers(); len(down) > 0 {
 		return fmt.Sprintf("%s, and the run's settings remain on %s", text, brokerNames(down))
@@ -326,13 +327,13 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 		r.say("")
 		r.printLoads(s, last.Before, last.Before)
 		r.printNotes(s, last)
-		r.say("Done: changed %s and copied %s.", count(r.meter.changed, "partition"), size(r.meter.copied))
+		r.say("Done: changed %s and copied %s.", plural.Count(r.meter.changed, "partition"), size(r.meter.copied))
 	} else if s.moving+s.lagging == 0 && len(r.Remove) == 0 {
 		r.say("Done.")
 	}
 	if len(last.Moves) > 0 {
 		r.warn("The preferred leader of %s could not be elected; see `ottla explain problems`.",
-			count(len(last.Moves), "partition"))
+			plural.Count(len(last.Moves), "partition"))
 	}
 	for _, id := range r.Remove {
 		switch b := s.broker(id); {
@@ -340,7 +341,7 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 			r.say("Broker %d holds no replicas.", id)
 		case s.skipped[id] > 0:
 			r.say("Broker %d still holds %s without a leader. Keep its disks until those are recovered or deleted.",
-				id, count(s.skipped[id], "partition"))
+				id, plural.Count(s.skipped[id], "partition"))
 		case cordoned(b):
 			r.say("Broker %d holds no replicas, and stays cordoned. Shut it down, then: ottla cluster unregister --id %d",
 				id, id)

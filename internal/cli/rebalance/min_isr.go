@@ -14,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 const minISRKey = "min.insync.replicas"
@@ -64,7 +65,7 @@ func (r *run) checkMinISR(ctx context.Context, moves []balance.Move, toExecute b
 		"stop acks=all writes during the copy and could lose acks=1 records, and %s may run either; start each broker that is down, "+
 		"and if this error remains, lower that setting "+
 		"to each topic's factor, as in `ottla configs --alter --topic %s --add-config %s=%d`",
-		count(len(moves), "partition"), some(moves, func(m balance.Move) string { return partition{m.Topic, m.Partition}.String() }),
+		plural.Count(len(moves), "partition"), some(moves, func(m balance.Move) string { return partition{m.Topic, m.Partition}.String() }),
 		minISRKey, brokerNames(slices.Compact(brokers)), printable(moves[0].Topic), minISRKey, len(moves[0].From))
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 // printable quotes a name that would otherwise break a line or a table, or command the terminal.
@@ -23,13 +24,6 @@ func printable(text string) string {
 		return strconv.Quote(text)
 	}
 	return text
-}
-
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return strconv.Itoa(n) + " " + noun
 }
 
 // some names the first few of a list.
@@ -134,13 +128,13 @@ func (r *run) printPlan(s *survey, plan *balance.Result) {
 }
 
 func (r *run) printMoves(s *survey, plan *balance.Result) {
-	r.say("The plan changes %s and copies %s:", count(len(plan.Moves), "partition"), size(plan.Bytes()))
+	r.say("The plan changes %s and copies %s:", plural.Count(len(plan.Moves), "partition"), size(plan.Bytes()))
 	for moves := plan.Moves; len(moves) > 0; {
 		n, bytes := 0, int64(0)
 		for ; n < len(moves) && moves[n].Reason == moves[0].Reason; n++ {
 			bytes += moves[n].Bytes()
 		}
-		r.say("  %s, %s, to %s", count(n, "partition"), size(bytes), moves[0].Reason)
+		r.say("  %s, %s, to %s", plural.Count(n, "partition"), size(bytes), moves[0].Reason)
 		for i := 0; r.verbose && i < n; i++ {
 			r.say("    %s", describeMove(s, &moves[i]))
 		}
@@ -196,19 +190,19 @@ func (r *run) printNotes(s *survey, plan *balance.Result) {
 		}
 	}
 	if len(r.offline) > 0 {
-		r.say("The plan skips %s without a leader (%s).", count(len(r.offline), "partition"), namesOf(r.offline))
+		r.say("The plan skips %s without a leader (%s).", plural.Count(len(r.offline), "partition"), namesOf(r.offline))
 	}
 	if lost := plan.Unrestored; len(lost) > 0 {
 		r.say("The plan cannot replace the replica in a failed directory of %s (%s): %s.",
-			count(len(lost), "partition"), namesOf(lost), lost[0].Cause)
+			plural.Count(len(lost), "partition"), namesOf(lost), lost[0].Cause)
 	}
 	if s.lagging > 0 {
-		r.say("A replica is out of sync in %s, which the plan does not even out.", count(s.lagging, "partition"))
+		r.say("A replica is out of sync in %s, which the plan does not even out.", plural.Count(s.lagging, "partition"))
 	}
 	if s.moving > 0 {
 		r.say("The plan leaves alone %s on the move. If the continuous balancer started that, "+
 			"ottla.balancer.enable=false cancels it.",
-			count(s.moving, "partition"))
+			plural.Count(s.moving, "partition"))
 	}
 }
 
@@ -225,7 +219,7 @@ func (r *run) blockedError(s *survey, blocked []balance.Blocked) error {
 	var errs []error
 	for cause := balance.TooFewBrokers; cause <= balance.Unlistable; cause++ {
 		if list := byCause[cause]; len(list) > 0 {
-			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", count(len(list), "partition"), namesOf(list), cause,
+			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", plural.Count(len(list), "partition"), namesOf(list), cause,
 				r.remedy(s, list)))
 		}
 	}
@@ -249,7 +243,7 @@ func (r *run) remedy(s *survey, list []balance.Blocked) string {
 	case balance.TooFewBrokers:
 		return fmt.Sprintf("; the replication factor is %d, with %s up, in sync, not cordoned and staying; add "+
 			"brokers, or lower the factor",
-			factor, count(usable, "broker"))
+			factor, plural.Count(usable, "broker"))
 	case balance.TooFewRacks:
 		return "; add a broker to the missing rack, or use --allow-fewer-racks"
 	case balance.TooLittleSpace:
@@ -297,6 +291,6 @@ func (r *run) writeJSON(s *survey, moves []balance.Move) error {
 	if err := os.WriteFile(r.jsonFile, append(text, '\n'), 0o644); err != nil {
 		return fmt.Errorf("write the plan: %w", err)
 	}
-	r.say("Wrote %s to %s.", count(len(file.Partitions), "partition"), printable(r.jsonFile))
+	r.say("Wrote %s to %s.", plural.Count(len(file.Partitions), "partition"), printable(r.jsonFile))
 	return nil
 }

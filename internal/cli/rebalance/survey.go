@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/balance"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 type partition struct {
@@ -179,7 +180,7 @@ func (c *connection) metadata(ctx context.Context, names []string) ([]kmsg.Metad
 func topicRightsError(missing string, topics []string) error {
 	slices.Sort(topics)
 	return fmt.Errorf("TOPIC_AUTHORIZATION_FAILED: this user lacks %s on %s (%s); add the ACLs with `ottla acls`",
-		missing, count(len(topics), "topic"), some(topics, printable))
+		missing, plural.Count(len(topics), "topic"), some(topics, printable))
 }
 
 func (r *run) survey(ctx context.Context) (s *survey, err error) {

@@ -19,11 +19,7 @@ const replacementGuide = command.ManualURL + "guide/operations.md#replace-a-brok
 
 // serverErrors names the program in front of every problem.
 func serverErrors(err error) error {
-	var lines []string
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		lines = append(lines, "ottla server: "+line)
-	}
-	return errors.New(strings.Join(lines, "\n"))
+	return errors.New("ottla server: " + strings.ReplaceAll(err.Error(), "\n", "\nottla server: "))
 }
 
 // advised adds to what keeps a node from opening what can be done about it.

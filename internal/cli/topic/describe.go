@@ -266,11 +266,7 @@ func (c topicConfigs) String() string {
 	var set []string
 	for _, e := range c {
 		if e.Source != kmsg.ConfigSourceDefaultConfig {
-			value := "null"
-			if e.Value != nil {
-				value = *e.Value
-			}
-			set = append(set, e.Name+"="+value)
+			set = append(set, e.Name+"="+java.OrNull(e.Value))
 		}
 	}
 	return strings.Join(set, ",")

@@ -80,21 +80,9 @@ func (t *tool) add(name, short string, run func(context.Context) error, required
 	return sub
 }
 
-// printTable prints columns that are padded to their widest cell and end with a tab.
+// printTable prints rows below a header of titles that blanks separate.
 func (t *tool) printTable(header string, rows [][]string) {
-	rows = append([][]string{strings.Fields(header)}, rows...)
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], len(cell))
-		}
-	}
-	for _, row := range rows {
-		for i, cell := range row {
-			fmt.Fprintf(t.Out, "%-*s\t", widths[i], cell)
-		}
-		fmt.Fprintln(t.Out)
-	}
+	_ = command.PrintTable(t.Out, append([][]string{strings.Fields(header)}, rows...)) // as for the tool's other output
 }
 
 func number[N int16 | int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }

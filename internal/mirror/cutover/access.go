@@ -40,7 +40,7 @@ func (c *comparison) compareInventory(kind mirrorapi.Kind, plural string, invent
 		}
 		remedy := "run ottla"
 		for _, argument := range item.Create {
-			remedy += " " + word(argument)
+			remedy += " " + ShellWord(argument)
 		}
 		c.about(kind, "", "").warn(remedy, "the destination lacks %s", item.Text)
 	}

@@ -141,8 +141,8 @@ func (c *comparison) command(name string) string {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9._=,:/-]+$`)
 
-// word quotes a source's text for a shell, since operators paste the remedies into one.
-func word(text string) string {
+// ShellWord quotes a source's text for a shell, since operators paste the remedies into one.
+func ShellWord(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}

@@ -200,8 +200,8 @@ func (c *comparison) reportOffsets(g mirrorapi.Group, v verdict, t tally) {
 		tool = "share-groups"
 	}
 	name, more := fmt.Sprintf("%s-%d", o.Topic, o.Partition), andMore(t.count, "partitions")
-	reset := fmt.Sprintf("ottla %s --reset-offsets --execute --group %s --topic %s:%d --to-offset %d", tool, word(g.ID), o.Topic, o.Partition, t.want)
-	forget := fmt.Sprintf("ottla %s --delete-offsets --group %s --topic %s", tool, word(g.ID), o.Topic)
+	reset := fmt.Sprintf("ottla %s --reset-offsets --execute --group %s --topic %s:%d --to-offset %d", tool, ShellWord(g.ID), o.Topic, o.Partition, t.want)
+	forget := fmt.Sprintf("ottla %s --delete-offsets --group %s --topic %s", tool, ShellWord(g.ID), o.Topic)
 	remedy := "set it at the destination with " + reset
 	switch mayCopy := c.topics[o.Topic].State == Copying && MayOverwrite(o); {
 	case mayCopy && g.IsInUse:

@@ -93,10 +93,10 @@ func (c *comparison) compareOwn(about subject, kind, name string, s Setting) {
 	about.f.Setting = s.Key + "=" + s.Source
 	switch {
 	case s.Invalid != "":
-		about.warn("if it matters, choose a value with ottla configs --alter --"+kind+" "+word(name), "%s %s sets %s=%s at the source, which is not copied: %s",
-			kind, word(name), s.Key, s.Source, s.Invalid)
+		about.warn("if it matters, choose a value with ottla configs --alter --"+kind+" "+ShellWord(name), "%s %s sets %s=%s at the source, which is not copied: %s",
+			kind, ShellWord(name), s.Key, s.Source, s.Invalid)
 	case s.Source != s.Destination:
-		about.warn(s.unlessWeaker("run "+alter(kind, name, s)), "%s %s sets %s=%s at the source, and has %s at the destination", kind, word(name), s.Key, s.Source,
+		about.warn(s.unlessWeaker("run "+alter(kind, name, s)), "%s %s sets %s=%s at the source, and has %s at the destination", kind, ShellWord(name), s.Key, s.Source,
 			cmp.Or(s.Destination, "the default"))
 	}
 }
@@ -106,7 +106,7 @@ func alter(kind, name string, s Setting) string {
 	if strings.Contains(value, ",") {
 		value = "[" + value + "]"
 	}
-	return "ottla configs --alter --" + kind + " " + word(name) + " --add-config " + word(s.Key+"="+value)
+	return "ottla configs --alter --" + kind + " " + ShellWord(name) + " --add-config " + ShellWord(s.Key+"="+value)
 }
 
 // unlessWeaker returns the advice to take the source's value, unless that would put acknowledged records at risk.
