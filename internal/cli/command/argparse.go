@@ -36,6 +36,16 @@ func ArgparseChoice(names ...string) cobra.PositionalArgs {
 	}
 }
 
+// UnknownSubcommand is ArgparseChoice for the tools that list their subcommands in a sentence.
+func UnknownSubcommand(choices string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return Usagef("unknown subcommand %q; use %s", args[0], choices)
+		}
+		return nil
+	}
+}
+
 // ArgparseRequired is the error for the first flag of names that was not given.
 func ArgparseRequired(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {

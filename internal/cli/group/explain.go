@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -31,11 +30,9 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			own := map[string]string{}
-			maps.Copy(own, props)
-			own["client.id"] = condition.ExplainClientID // no node counts what this tool is denied
+			props["client.id"] = condition.ExplainClientID // no node counts what this tool is denied
 			servers, _ := admin.Bootstrap(s, cmd)
-			client, err := admin.New(s, servers, own)
+			client, err := admin.New(s, servers, props)
 			if err != nil {
 				return err
 			}

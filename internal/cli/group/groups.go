@@ -32,25 +32,11 @@ func NewConsumerGroups(s *command.Streams) *cobra.Command {
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return consumerGroups(s, cmd) },
 	}
-	admin.Flags(cmd)
-	command.OfferJSON(s, cmd, "list", "describe")
-	command.VersionFlag(s, cmd)
+	groupFlags(s, cmd, "", groupActions)
 	f := cmd.Flags()
-	for _, a := range groupActions {
-		f.Bool(a.name, false, a.text)
-	}
 	f.String("validate-regex", "", "check whether a regular `expression` is valid in a subscription")
-	f.StringArray("group", nil, "the group's `id`; may be repeated")
-	f.Bool("all-groups", false, "all groups")
-	f.Bool("offsets", false, "describe the offsets and the lag (the default)")
-	f.Bool("members", false, "describe the members")
-	f.String("state", "", "describe the state; or list only groups in these `states`, separated by commas")
-	command.Optional(cmd, "state", " ")
 	f.String("type", "", "list groups with their types, or only those of these `types`, separated by commas")
 	command.Optional(cmd, "type", " ")
-	f.Bool("verbose", false, "show more columns")
-	f.String("timeout", "30000", "how long to wait for each request, in `ms`")
-	resetFlags(cmd, "")
 	return cmd
 }
 

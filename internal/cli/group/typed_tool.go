@@ -43,6 +43,12 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 		}
 		return t.connect(s, chosen[0].run)
 	}
+	groupFlags(s, cmd, kind, actions)
+	return cmd
+}
+
+// groupFlags adds the flags that consumer-groups, share-groups and streams-groups have in common.
+func groupFlags(s *command.Streams, cmd *cobra.Command, kind string, actions []groupAction) {
 	admin.Flags(cmd)
 	command.OfferJSON(s, cmd, "list", "describe")
 	command.VersionFlag(s, cmd)
@@ -51,7 +57,7 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 		f.Bool(a.name, false, a.text)
 	}
 	f.StringArray("group", nil, "the group's `id`; may be repeated")
-	f.Bool("all-groups", false, "all "+kind+" groups")
+	f.Bool("all-groups", false, strings.TrimSpace("all "+kind)+" groups")
 	f.Bool("offsets", false, "describe the offsets and the lag (the default)")
 	f.Bool("members", false, "describe the members")
 	f.String("state", "", "describe the state; or list only groups in these `states`, separated by commas")
@@ -59,7 +65,6 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 	f.Bool("verbose", false, "show more columns")
 	f.String("timeout", "30000", "how long to wait for each request, in `ms`")
 	resetFlags(cmd, kind)
-	return cmd
 }
 
 // connect runs an action against the cluster.

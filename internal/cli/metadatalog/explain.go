@@ -2,6 +2,7 @@ package metadatalog
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -30,12 +31,7 @@ broker or controller. With --snapshot it is read from the files of a running or 
   ottla explain broker 3 --bootstrap-server kafka-1:9092
   ottla explain quorum --bootstrap-controller kafka-1:9093,kafka-2:9093,kafka-3:9093
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return command.Usagef("unknown subcommand %q; use access, partition, group, broker, quorum or problems", args[0])
-			}
-			return nil
-		},
+		Args: command.UnknownSubcommand("access, partition, group, broker, quorum or problems"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	p := cmd.PersistentFlags()
@@ -84,23 +80,13 @@ type source struct {
 }
 
 func sourceOf(cmd *cobra.Command) (source, error) {
-	var from source
-	f := cmd.Flags()
-	from.server, _ = f.GetString("bootstrap-server")
-	from.controller, _ = f.GetString("bootstrap-controller")
-	from.files, _ = f.GetString("snapshot")
-	given := 0
-	for _, v := range []string{from.server, from.controller, from.files} {
-		if v != "" {
-			given++
-		}
-	}
-	switch given {
-	case 0:
-		from.server = admin.DefaultBootstrap
-	case 1:
-	default:
+	from := source{server: command.Text(cmd, "bootstrap-server"), controller: command.Text(cmd, "bootstrap-controller"), files: command.Text(cmd, "snapshot")}
+	given := slices.DeleteFunc([]string{from.server, from.controller, from.files}, func(v string) bool { return v == "" })
+	if len(given) > 1 {
 		return from, command.Usagef("give only one of --bootstrap-server, --bootstrap-controller and --snapshot")
+	}
+	if len(given) == 0 {
+		from.server = admin.DefaultBootstrap
 	}
 	var err error
 	from.props, err = admin.ReadClientFile(cmd.ErrOrStderr(), command.Text(cmd, "command-config"))

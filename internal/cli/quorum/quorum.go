@@ -36,12 +36,7 @@ removes controllers. Unlike Kafka's tool, it can also recover a quorum that has 
   ottla metadata-quorum remove-controller --controller-id 3 --controller-directory-id 07R5amHmR32VDA6jHkGbTA
   ottla metadata-quorum recover --config controller.properties`,
 		Annotations: command.ReadAs(command.Argparse4j),
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return command.Usagef("unknown subcommand %q; use %s", args[0], quorumSubcommands)
-			}
-			return nil
-		},
+		Args:        command.UnknownSubcommand(quorumSubcommands),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return command.Usage("name a subcommand: " + quorumSubcommands)
 		},

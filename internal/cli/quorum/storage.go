@@ -32,13 +32,8 @@ the cluster id, the node id and the cluster's initial controllers.`,
 		Example: `  ottla storage format --cluster-id $(ottla storage random-uuid) --config server.properties --standalone
   ottla storage info --config server.properties`,
 		Annotations: command.ReadAs(command.Argparse4j),
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return command.Usagef("unknown subcommand %q; use %s", args[0], choices)
-			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error { return command.Usage("name a subcommand: " + choices) },
+		Args:        command.UnknownSubcommand(choices),
+		RunE:        func(cmd *cobra.Command, args []string) error { return command.Usage("name a subcommand: " + choices) },
 	}
 	info := &cobra.Command{
 		Use: "info --config FILE", Short: "Show the ids stored in a node's log directories", Args: command.ArgparseNoArgs,
@@ -81,10 +76,7 @@ func newStorageFormat(s *command.Streams) *cobra.Command {
 
 // nodeConfig reads the file that --config names.
 func nodeConfig(cmd *cobra.Command) (*config.Node, error) {
-	return loadConfig(command.Text(cmd, "config"))
-}
-
-func loadConfig(path string) (*config.Node, error) {
+	path := command.Text(cmd, "config")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration: %w", err)
@@ -154,19 +146,14 @@ func featureFlags(cmd *cobra.Command, o *format.Options) error {
 		}
 	}
 	for _, text := range command.Texts(cmd, "feature") {
-		name, number, ok := strings.Cut(text, "=")
-		if !ok {
-			return fmt.Errorf("--feature %s has no level; write feature=level", text)
-		}
-		name, number = strings.TrimSpace(name), strings.TrimSpace(number)
-		level, err := strconv.ParseInt(number, 10, 16)
+		name, level, err := parseFeature(text)
 		if err != nil {
-			return fmt.Errorf("--feature %s: level %q is not a 16-bit number", text, number)
+			return err
 		}
 		if o.Features == nil {
 			o.Features = map[string]int16{}
 		}
-		o.Features[name] = int16(level)
+		o.Features[name] = level
 	}
 	return nil
 }

@@ -122,12 +122,9 @@ func awaitBrokers(s *command.Streams, cmd *cobra.Command, args []string) error {
 	if brokersErr != nil || secondsErr != nil || brokers < 1 || seconds < 1 {
 		return command.Usagef("%s: give the brokers and the seconds as positive numbers", strings.Join(args, " "))
 	}
-	var properties map[string]string
-	if path := command.Text(cmd, "config"); path != "" {
-		var err error
-		if properties, err = admin.ReadProperties(path); err != nil {
-			return err
-		}
+	properties, err := admin.ReadProperties(command.Text(cmd, "config"))
+	if err != nil {
+		return err
 	}
 	servers := command.Text(cmd, "bootstrap-server")
 	if servers == "" {

@@ -20,10 +20,7 @@ import (
 // fixtureStartTimeout ends a start that cannot succeed, because nobody watches a fixture's log.
 const fixtureStartTimeout = time.Minute
 
-func isFixture(cmd *cobra.Command) bool {
-	fixture, _ := cmd.Flags().GetBool("fixture")
-	return fixture
-}
+func isFixture(cmd *cobra.Command) bool { return command.Given(cmd, "fixture") }
 
 // applyFixtureDefaults gives a cluster the defaults of ottlatest, where no flag says otherwise.
 func applyFixtureDefaults(cmd *cobra.Command, o *cluster.Options) {

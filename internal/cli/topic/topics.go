@@ -133,36 +133,23 @@ func checkTopicFlags(s *command.Streams, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	// Which actions each flag goes with; a report refuses the other kind of report as well.
-	allowed := []struct {
-		flag    string
-		actions []string
-		refused []string
-	}{
-		{"config", []string{"alter", "create"}, nil},
-		{"partitions", []string{"alter", "create"}, nil},
-		{"replication-factor", []string{"create"}, nil},
-		{"replica-assignment", []string{"alter", "create"}, nil},
-		{"under-replicated-partitions", []string{"describe"}, []string{"topics-with-overrides"}},
-		{"under-min-isr-partitions", []string{"describe"}, []string{"topics-with-overrides"}},
-		{"at-min-isr-partitions", []string{"describe"}, []string{"topics-with-overrides"}},
-		{"unavailable-partitions", []string{"describe"}, []string{"topics-with-overrides"}},
-		{"topics-with-overrides", []string{"describe"}, topicReports},
-		{"if-exists", []string{"alter", "delete", "describe"}, nil},
-		{"if-not-exists", []string{"create"}, nil},
-		{"exclude-internal", []string{"list", "describe"}, nil},
-	}
-	for _, rule := range allowed {
-		for _, action := range topicActions {
-			if !slices.Contains(rule.actions, action) {
-				if err := command.RefuseTogether(cmd, rule.flag, action); err != nil {
-					return err
-				}
-			}
-		}
-		if err := command.RefuseTogether(cmd, rule.flag, rule.refused...); err != nil {
-			return err
-		}
+	// The actions that each flag does not go with; a report refuses the other kind of report as well.
+	err := command.Exclude(cmd, [][]string{
+		{"config", "describe", "list", "delete"},
+		{"partitions", "describe", "list", "delete"},
+		{"replication-factor", "alter", "describe", "list", "delete"},
+		{"replica-assignment", "describe", "list", "delete"},
+		{"under-replicated-partitions", "alter", "create", "list", "delete", "topics-with-overrides"},
+		{"under-min-isr-partitions", "alter", "create", "list", "delete", "topics-with-overrides"},
+		{"at-min-isr-partitions", "alter", "create", "list", "delete", "topics-with-overrides"},
+		{"unavailable-partitions", "alter", "create", "list", "delete", "topics-with-overrides"},
+		{"topics-with-overrides", "alter", "create", "list", "delete"},
+		{"if-exists", "create", "list"},
+		{"if-not-exists", "alter", "describe", "list", "delete"},
+		{"exclude-internal", "alter", "create", "delete"},
+	})
+	if err != nil {
+		return err
 	}
 	if command.Given(cmd, "create") {
 		return command.RefuseTogether(cmd, "replica-assignment", "partitions", "replication-factor")
