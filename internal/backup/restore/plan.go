@@ -233,10 +233,8 @@ func isWithheld(key string) bool {
 
 // Withheld returns the topic's settings that the restore does not apply, as key=value.
 func (t *Topic) Withheld() (pairs []string) {
-	all := maps.Clone(t.Defaults)
-	if all == nil {
-		all = map[string]string{}
-	}
+	all := map[string]string{}
+	maps.Copy(all, t.Defaults)
 	maps.Copy(all, t.Settings)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if isWithheld(key) && all[key] != "" && (all[key] != "-1" || !strings.HasPrefix(key, "retention.")) {

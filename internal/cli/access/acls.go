@@ -381,11 +381,9 @@ func (t *acls) create(ctx context.Context, r aclResource, list []aclEntry) error
 		return err
 	}
 	for _, at := range answer.(*kmsg.CreateACLsResponse).Results {
-		if err := admin.AnswerError(at.ErrorCode, at.ErrorMessage); err != nil {
-			return err
-		}
+		err = cmp.Or(err, admin.AnswerError(at.ErrorCode, at.ErrorMessage))
 	}
-	return nil
+	return err
 }
 
 func (t *acls) remove(ctx context.Context) error {
@@ -436,11 +434,9 @@ func (t *acls) delete(ctx context.Context, r aclResource, list []aclEntry) error
 		return err
 	}
 	for _, at := range answer.(*kmsg.DeleteACLsResponse).Results {
-		if err := admin.AnswerError(at.ErrorCode, at.ErrorMessage); err != nil {
-			return err
-		}
+		err = cmp.Or(err, admin.AnswerError(at.ErrorCode, at.ErrorMessage))
 	}
-	return nil
+	return err
 }
 
 func (t *acls) list(ctx context.Context) error {

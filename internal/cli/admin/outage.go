@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -38,6 +37,6 @@ func (o *Outage) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 		o.since = o.now()
 	case !o.told && o.now().Sub(o.since) >= quiet:
 		o.told = true
-		fmt.Fprintf(o.w, "%s: %v; still trying\n", net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)
+		fmt.Fprintf(o.w, "%s: %v; still trying\n", joinAddress(broker.Host, broker.Port), err)
 	}
 }

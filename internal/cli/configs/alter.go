@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"context"
 	"crypto/pbkdf2"
 	"crypto/rand"
@@ -233,11 +234,9 @@ func (t *configs) alterQuotas(ctx context.Context, added map[string]string, dele
 		return err
 	}
 	for _, e := range answer.(*kmsg.AlterClientQuotasResponse).Entries {
-		if err := admin.AnswerError(e.ErrorCode, e.ErrorMessage); err != nil {
-			return err
-		}
+		err = cmp.Or(err, admin.AnswerError(e.ErrorCode, e.ErrorMessage))
 	}
-	return nil
+	return err
 }
 
 // scram is a mechanism of credentials, with the number that the protocol has for it.
@@ -318,9 +317,7 @@ func (t *configs) alterCredentials(ctx context.Context, added map[string]string,
 		return err
 	}
 	for _, r := range answer.(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
-		if err := admin.AnswerError(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
-		}
+		err = cmp.Or(err, admin.AnswerError(r.ErrorCode, r.ErrorMessage))
 	}
-	return nil
+	return err
 }

@@ -222,13 +222,6 @@ func quotaEntity(kind string) string {
 	return ""
 }
 
-// How a filter of quotas matches the name of an entity.
-const (
-	quotaExact   kmsg.QuotasMatchType = 0
-	quotaDefault kmsg.QuotasMatchType = 1
-	quotaAny     kmsg.QuotasMatchType = 2
-)
-
 // quotas are those of the entities that are meant, and no others.
 func (t *configs) quotas(ctx context.Context) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
 	if t.Controllers {
@@ -244,11 +237,11 @@ func (t *configs) quotas(ctx context.Context) ([]kmsg.DescribeClientQuotasRespon
 		c.EntityType = quotaEntity(kind)
 		switch {
 		case i >= len(t.names):
-			c.MatchType = quotaAny
+			c.MatchType = kmsg.QuotasMatchTypeAny
 		case t.names[i] == "":
-			c.MatchType = quotaDefault
+			c.MatchType = kmsg.QuotasMatchTypeDefault
 		default:
-			c.MatchType, c.Match = quotaExact, &t.names[i]
+			c.MatchType, c.Match = kmsg.QuotasMatchTypeExact, &t.names[i]
 		}
 		req.Components = append(req.Components, c)
 	}

@@ -77,18 +77,14 @@ func (j *consumeJob) consume(ctx context.Context, s *command.Streams, opts []kgo
 	return err
 }
 
-// stopped reports an error after which Kafka's tool exits with 0.
-func stopped(s *command.Streams, cause error) error {
-	fmt.Fprintf(s.Err, "the consumer stopped: %v\n", cause)
-	return nil
-}
-
-// stopped fails with --exit-at-end, whose exit code says that the output is complete.
+// stopped reports an error after which Kafka's tool exits with 0. It fails with --exit-at-end, whose exit code says
+// that the output is complete.
 func (j *consumeJob) stopped(s *command.Streams, cause error) error {
 	if j.exitsAtEnd {
 		return fmt.Errorf("the consumer stopped: %w", cause)
 	}
-	return stopped(s, cause)
+	fmt.Fprintf(s.Err, "the consumer stopped: %v\n", cause)
+	return nil
 }
 
 // printAll prints records until a limit is reached, the output is gone, or ctx ends. It marks only

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -162,7 +163,7 @@ func (r *lineReader) readLine() (string, error) {
 				continue
 			}
 		}
-		if i := indexCR(chunk); i >= 0 {
+		if i := bytes.IndexByte(chunk, '\r'); i >= 0 {
 			line = append(line, chunk[:i]...)
 			r.unread(chunk[i+1:], err)
 			return string(line), nil
@@ -181,15 +182,6 @@ func (r *lineReader) readLine() (string, error) {
 	}
 }
 
-func indexCR(b []byte) int {
-	for i, c := range b {
-		if c == '\r' {
-			return i
-		}
-	}
-	return -1
-}
-
 // unread puts back what was read behind a CR; a LF right behind it belongs to the same line end.
 func (r *lineReader) unread(rest []byte, readErr error) {
 	if len(rest) == 1 && rest[0] == '\n' {
@@ -199,6 +191,5 @@ func (r *lineReader) unread(rest []byte, readErr error) {
 		r.skipLF = readErr == nil || errors.Is(readErr, bufio.ErrBufferFull)
 		return
 	}
-	behind := append([]byte(nil), rest...)
-	r.in = bufio.NewReaderSize(io.MultiReader(strings.NewReader(string(behind)), r.in), 1<<16)
+	r.in = bufio.NewReaderSize(io.MultiReader(strings.NewReader(string(rest)), r.in), 1<<16)
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/storage"
 )
@@ -121,18 +119,13 @@ func fetchOffsets(ctx context.Context, n admin.Node, ids []string, out admin.Res
 	for id, commits := range fetched {
 		offsets := groupOffsets{}
 		for tp, p := range commits.Value {
-			offsets.add(tp.Topic, p)
+			if p.Offset >= 0 || p.ErrorCode != 0 {
+				offsets[tp] = partitionProgress{TopicPartition: tp, offset: p.Offset, end: -1, lag: -1, leaderEpoch: p.LeaderEpoch, err: admin.AnswerError(p.ErrorCode, nil)}
+			}
 		}
 		out.Set(id, offsets, commits.Err)
 	}
 	return err
-}
-
-func (o groupOffsets) add(topic string, p kmsg.OffsetFetchResponseGroupTopicPartition) {
-	if p.Offset >= 0 || p.ErrorCode != 0 {
-		tp := storage.TopicPartition{Topic: topic, Partition: p.Partition}
-		o[tp] = partitionProgress{TopicPartition: tp, offset: p.Offset, end: -1, lag: -1, leaderEpoch: p.LeaderEpoch, err: admin.AnswerError(p.ErrorCode, nil)}
-	}
 }
 
 // partitionResults say what became of each partition of a change.

@@ -150,22 +150,32 @@ func (sh *shell) glob(pattern string) (found []place) {
 	return at
 }
 
-func (sh *shell) cat(args []string) bool {
+// each visits what the arguments mean, and reports whether all lead somewhere. missing is the format of the line
+// for one that does not.
+func (sh *shell) each(args []string, missing string, visit func(place)) bool {
 	ok := true
 	for _, a := range args {
 		found := sh.glob(a)
 		if len(found) == 0 {
-			ok = sh.fail("cat: %s: No such file or directory.", a)
+			ok = sh.fail(missing, a)
 		}
 		for _, p := range found {
-			if p.children != nil {
-				ok = sh.fail("cat: %s: Is a directory", p.name)
-				continue
-			}
-			sh.say("%s", p.text)
+			visit(p)
 		}
 	}
 	return ok
+}
+
+func (sh *shell) cat(args []string) bool {
+	areFiles := true
+	ok := sh.each(args, "cat: %s: No such file or directory.", func(p place) {
+		if p.children != nil {
+			areFiles = sh.fail("cat: %s: Is a directory", p.name)
+			return
+		}
+		sh.say("%s", p.text)
+	})
+	return ok && areFiles
 }
 
 func (sh *shell) cd(args []string) bool {
@@ -188,22 +198,15 @@ func (sh *shell) ls(args []string) bool {
 	if len(args) == 0 {
 		args = []string{sh.dir}
 	}
-	ok := true
 	var files []string
 	var folders []place
-	for _, a := range args {
-		found := sh.glob(a)
-		if len(found) == 0 {
-			ok = sh.fail("ls: %s: no such file or directory.", a)
+	ok := sh.each(args, "ls: %s: no such file or directory.", func(p place) {
+		if p.children == nil {
+			files = append(files, path.Base(p.name))
+		} else {
+			folders = append(folders, p)
 		}
-		for _, p := range found {
-			if p.children == nil {
-				files = append(files, path.Base(p.name))
-			} else {
-				folders = append(folders, p)
-			}
-		}
-	}
+	})
 	for _, name := range files {
 		sh.say("%s", name)
 	}
@@ -225,17 +228,7 @@ func (sh *shell) find(args []string) bool {
 	if len(args) == 0 {
 		args = []string{"."}
 	}
-	ok := true
-	for _, a := range args {
-		found := sh.glob(a)
-		if len(found) == 0 {
-			ok = sh.fail("find: %s: no such file or directory.", a)
-		}
-		for _, p := range found {
-			sh.below(p.name, p.entry)
-		}
-	}
-	return ok
+	return sh.each(args, "find: %s: no such file or directory.", func(p place) { sh.below(p.name, p.entry) })
 }
 
 func (sh *shell) below(name string, e *entry) {
@@ -246,17 +239,7 @@ func (sh *shell) below(name string, e *entry) {
 }
 
 func (sh *shell) tree(args []string) bool {
-	ok := true
-	for _, a := range args {
-		found := sh.glob(a)
-		if len(found) == 0 {
-			ok = sh.fail("tree: %s: No such file or directory.", a)
-		}
-		for _, p := range found {
-			sh.branch(p.entry, "")
-		}
-	}
-	return ok
+	return sh.each(args, "tree: %s: No such file or directory.", func(p place) { sh.branch(p.entry, "") })
 }
 
 func (sh *shell) branch(e *entry, indent string) {

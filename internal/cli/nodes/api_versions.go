@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,13 +118,8 @@ func apiVersionLines(keys []kmsg.ApiVersionsResponseApiKey) []string {
 			lines[api.Key] = fmt.Sprintf("%s(%d): UNSUPPORTED", api.Name, api.Key)
 		}
 	}
-	ordered := make([]int16, 0, len(lines))
-	for k := range lines {
-		ordered = append(ordered, k)
-	}
-	slices.Sort(ordered)
 	var out []string
-	for _, k := range ordered {
+	for _, k := range slices.Sorted(maps.Keys(lines)) {
 		out = append(out, lines[k])
 	}
 	return out

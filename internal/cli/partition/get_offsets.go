@@ -167,10 +167,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 		if m == nil {
 			return nil, fmt.Errorf("--topic-partitions: pattern '%s' is invalid; write TOPIC, TOPIC:N or TOPIC:FROM-TO", rule)
 		}
-		if m[1] == "" {
-			m[1] = ".*"
-		}
-		re, err := admin.TopicPattern(m[1])
+		re, err := admin.TopicPattern(cmp.Or(m[1], ".*"))
 		if err != nil {
 			return nil, err
 		}

@@ -1,9 +1,11 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -144,10 +146,7 @@ func (r replicaOf) String() string { return fmt.Sprintf("%s-%d", r.TopicPartitio
 
 // compare orders by broker first.
 func (r replicaOf) compare(other replicaOf) int {
-	if r.broker != other.broker {
-		return int(r.broker) - int(other.broker)
-	}
-	return r.TopicPartition.Compare(other.TopicPartition)
+	return cmp.Or(cmp.Compare(r.broker, other.broker), r.TopicPartition.Compare(other.TopicPartition))
 }
 
 // anyDir stands for the directory that the broker chooses.
@@ -236,12 +235,7 @@ func (p *plan) check() error {
 
 // topics are the names in the plan, sorted.
 func (p *plan) topics() []string {
-	var names []string
-	for _, tp := range p.partitions {
-		names = append(names, tp.Topic)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return slices.Sorted(maps.Keys(admin.ByTopic(p.partitions)))
 }
 
 func listReassignments(ctx context.Context, t *reassignment) error {

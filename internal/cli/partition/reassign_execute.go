@@ -47,11 +47,7 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 	if err := t.throttle(ctx, p, current, before); err != nil {
 		return err
 	}
-	changes := assignment{}
-	for _, tp := range p.partitions {
-		changes[tp] = p.replicas[tp]
-	}
-	started, err := t.alterAssignments(ctx, changes, "these partitions could not be reassigned:")
+	started, err := t.alterAssignments(ctx, p.replicas, "these partitions could not be reassigned:")
 	if len(started) > 0 {
 		fmt.Fprintf(t.Out, "Successfully started partition reassignment%s for %s\n", plural(len(started)), joinedPartitions(started))
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -201,11 +202,7 @@ func (a assignment) json(dirs map[replicaOf]string) string {
 	for _, tp := range admin.SortedPartitions(a) {
 		p := partition{tp.Topic, tp.Partition, a[tp], []string{}}
 		for _, id := range a[tp] {
-			dir := dirs[replicaOf{tp, id}]
-			if dir == "" {
-				dir = anyDir
-			}
-			p.LogDirs = append(p.LogDirs, dir)
+			p.LogDirs = append(p.LogDirs, cmp.Or(dirs[replicaOf{tp, id}], anyDir))
 		}
 		file.Partitions = append(file.Partitions, p)
 	}

@@ -30,24 +30,20 @@ type topicDescription struct {
 }
 
 type partitionDescription struct {
-	index, leader      int32
-	replicas, isr      []int32
-	elr, lastKnownELR  []int32
-	noELR              bool // the cluster does not know eligible leader replicas
-	adding, removing   []int32
-	reassigning        bool
-	unavailable        bool // the leader is no live broker
-	reassignmentTarget []int32
+	index, leader     int32
+	replicas, isr     []int32
+	elr, lastKnownELR []int32
+	noELR             bool // the cluster does not know eligible leader replicas
+	reassigning       bool
+	move              admin.Reassignment // if it is reassigning
+	unavailable       bool               // the leader is no live broker
 }
 
 // replicationFactor leaves out replicas that a running reassignment adds.
 func (p *partitionDescription) replicationFactor() int {
-	if !p.reassigning {
-		return len(p.replicas)
-	}
 	for _, id := range p.replicas {
-		if slices.Contains(p.adding, id) || slices.Contains(p.removing, id) {
-			return len(p.reassignmentTarget) - len(p.adding)
+		if slices.Contains(p.move.AddingReplicas, id) || slices.Contains(p.move.RemovingReplicas, id) {
+			return len(p.move.Replicas) - len(p.move.AddingReplicas)
 		}
 	}
 	return len(p.replicas)
@@ -107,9 +103,7 @@ func (t *topics) descriptions(ctx context.Context, names []string) ([]topicDescr
 		for i := range d.partitions {
 			p := &d.partitions[i]
 			p.unavailable = !slices.Contains(live, p.leader)
-			m, isMoving := moving[storage.TopicPartition{Topic: name, Partition: p.index}]
-			p.reassigning, p.reassignmentTarget = isMoving, m.Replicas
-			p.adding, p.removing = m.AddingReplicas, m.RemovingReplicas
+			p.move, p.reassigning = moving[storage.TopicPartition{Topic: name, Partition: p.index}]
 		}
 		all = append(all, d)
 	}
@@ -170,7 +164,7 @@ func (t *topics) printPartition(topic string, p *partitionDescription) {
 	fmt.Fprintf(t.Out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s", topic, p.index, leader,
 		admin.JoinIDs(p.replicas), admin.JoinIDs(p.isr))
 	if p.reassigning {
-		fmt.Fprintf(t.Out, "\tAdding Replicas: %s\tRemoving Replicas: %s", admin.JoinIDs(p.adding), admin.JoinIDs(p.removing))
+		fmt.Fprintf(t.Out, "\tAdding Replicas: %s\tRemoving Replicas: %s", admin.JoinIDs(p.move.AddingReplicas), admin.JoinIDs(p.move.RemovingReplicas))
 	}
 	elr, last := admin.JoinIDs(p.elr), admin.JoinIDs(p.lastKnownELR)
 	if p.noELR {

@@ -52,7 +52,7 @@ func (d *topicDescription) json(shown []*partitionDescription) topicJSON {
 		out.Partitions = append(out.Partitions, partitionJSON{
 			Partition: p.index, Leader: command.Known(p.leader), Replicas: p.replicas, ISR: ids(p.isr, true),
 			ELR: ids(p.elr, !p.noELR), LastKnownELR: ids(p.lastKnownELR, !p.noELR),
-			Adding: ids(p.adding, d.hasMoves), Removing: ids(p.removing, d.hasMoves),
+			Adding: ids(p.move.AddingReplicas, d.hasMoves), Removing: ids(p.move.RemovingReplicas, d.hasMoves),
 		})
 	}
 	return out

@@ -77,8 +77,7 @@ func (conn *connection) identify(done func(error)) {
 		done(nil)
 		return
 	}
-	req := protocol.NewMetadataRequest()
-	req.AllowAutoTopicCreation, req.Topics = false, []protocol.MetadataRequestTopic{}
+	req := metadataRequest([]string{})
 	send(conn, func(rpc.Versions) (protocol.Request, error) { return req, nil }, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
 		remedy := c.terms.cluster + "'s advertised.listeners must name addresses at which " + c.terms.connector + " it"
 		switch {
