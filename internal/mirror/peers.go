@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -58,12 +57,7 @@ func (s *Service) peer(key peerKey) *rpc.Client {
 }
 
 func (s *Service) peerAddress(id int32) string {
-	if b := s.latest.Load().Cluster.Broker(id); b != nil {
-		if e, ok := b.Endpoint(s.Config.InterBrokerListener); ok {
-			return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
-		}
-	}
-	return ""
+	return s.latest.Load().Cluster.BrokerAddress(id, s.Config.InterBrokerListener)
 }
 
 func (s *Service) closePeers() {

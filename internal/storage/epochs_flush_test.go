@@ -200,7 +200,8 @@ func TestRecoveredEpochsAreWrittenBeforeARollNeedsThem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if l.Claim(storage.LogConfig{}); isAsked != wantAsked {
+		l.Claim(storage.LogConfig{})
+		if isAsked != wantAsked {
 			t.Errorf("killed at operation %d of the file's write: the log asks for a write: %v", killedAt, isAsked)
 		}
 	}

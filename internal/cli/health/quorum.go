@@ -39,9 +39,7 @@ func WithExplainClientID(props map[string]string) map[string]string {
 // describeQuorum sends DescribeQuorum, and stores the result in the visit. It returns the voters' addresses, which a
 // standby controller sends along with its refusal.
 func (s *Survey) describeQuorum(ctx context.Context, v *visit) map[int32]string {
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raftlog.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	resp, err := req.RequestWith(ctx, s.at(v))
+	resp, err := admin.NewQuorumRequest().RequestWith(ctx, s.at(v))
 	switch {
 	case err != nil:
 	case resp.ErrorCode != 0:
