@@ -26,7 +26,7 @@ import (
 //	4. refuses    turns clients from a sick broker      nothing
 //	5. park       charges a long poll to its own budget nothing
 //	6. awaitTurn  takes room for large Metadata         its connection's earlier responses, and then that room
-//	7. run        authorizes, and calls the handler     a slot, for some listings; then whatever the handler waits for
+//	7. run        authorizes, and calls the handler     slots, for some listings; then whatever the handler waits for
 //	8. finish     charges and sends the response        its connection's earlier responses
 //	9. done       releases everything                   the client, which must read the response first
 //
@@ -57,8 +57,11 @@ func (conn *connection) Message(_ env.Conn, frame *env.Buffer) {
 		conn.decode(x, h) &&
 		!conn.refuses(x) &&
 		conn.park(x) &&
-		conn.awaitTurn(x) &&
-		a.slots.Enter(conn.account)
+		conn.awaitTurn(x)
+	var slots *admission.Turn
+	if isAdmitted {
+		slots, isAdmitted = a.slots.Enter(conn.account, c.elements)
+	}
 	if !isAdmitted {
 		c.finish(callSilent)
 		return
@@ -66,7 +69,7 @@ func (conn *connection) Message(_ env.Conn, frame *env.Buffer) {
 	conn.saveSoftware(x)
 	conn.classifyFetch(x)
 	conn.run(x)
-	a.slots.Leave(conn.account)
+	slots.End()
 	conn.onHandled()
 	if conn.listener.kind == OnBroker && conn.server.opts.Quotas.Limits(quota.Produce) {
 		conn.setClient() // after the handler, which may have ended a login
@@ -136,6 +139,7 @@ func (conn *connection) decode(x exchange, h header) bool {
 			err = fmt.Errorf("%w; its long group id makes each count %d times", err, weight)
 		}
 	} else if err == nil {
+		conn.decoding.elements = elements
 		conn.decoding.lease.Decoded(elements * weight)
 		dropRepeats(x)
 	}

@@ -88,10 +88,10 @@ func (a *Account) Sent(n int) {
 func (a *Account) Reserve(size int, apiKey int16) bool {
 	l := otherFrames
 	switch {
-	case apiKey == protocol.KeyMetadata:
-		l = metadataFrames
 	case size > ordinaryFrame:
 		l = largeFrames
+	case apiKey == protocol.KeyMetadata:
+		l = metadataFrames
 	case apiKey == protocol.KeyProduce:
 		l = produceFrames
 	}

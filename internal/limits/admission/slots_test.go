@@ -11,11 +11,13 @@ func TestSlotsServeInOrderAndSkipClosedConnections(t *testing.T) {
 		g, slots := turnGate(), NewSlots()
 		entered := make(chan int, handlerSlots+3)
 		var readers []*reader
+		held := make([]*Turn, handlerSlots+3)
 		for i := range handlerSlots + 3 {
 			r := newReader(g)
 			readers = append(readers, r)
 			go func() {
-				if slots.Enter(r.Account) {
+				if turn, isOpen := slots.Enter(r.Account, slotElements-1); isOpen {
+					held[i] = turn
 					entered <- i
 				}
 			}()
@@ -29,7 +31,7 @@ func TestSlotsServeInOrderAndSkipClosedConnections(t *testing.T) {
 		var later []int
 		for i := range handlerSlots {
 			<-entered
-			slots.Leave(readers[i].Account)
+			held[i].End()
 			synctest.Wait()
 		}
 		for len(entered) > 0 {
@@ -39,4 +41,26 @@ func TestSlotsServeInOrderAndSkipClosedConnections(t *testing.T) {
 			t.Errorf("then %v have entered, want %v", later, want)
 		}
 	})
+}
+
+// The configs of 5,000 topics take 100 MB while they are listed, so a small node cannot build 16 such responses at once.
+func TestALargeListingTakesSeveralSlots(t *testing.T) {
+	for elements, want := range map[int]int{200: handlerSlots, 600: 6, 5000: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			g, slots := turnGate(), NewSlots()
+			entered := make(chan bool, 2*handlerSlots)
+			for range cap(entered) {
+				r := newReader(g)
+				defer r.Abort(nil)
+				go func() {
+					_, isOpen := slots.Enter(r.Account, elements)
+					entered <- isOpen
+				}()
+			}
+			synctest.Wait()
+			if len(entered) != want {
+				t.Errorf("%d handlers of %d elements run, want %d", len(entered), elements, want)
+			}
+		})
+	}
 }

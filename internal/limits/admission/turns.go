@@ -15,7 +15,7 @@ const (
 
 // turns is a semaphore over the bytes of large responses, from before they are built until they are written. It serves
 // requests in their order of arrival, and the last one may overdraw the limit. The semaphore of golang.org/x/sync can
-// neither be overdrawn, nor correct a weight once the real size is known.
+// neither be overdrawn, nor correct a weight once the real size is known. Slots uses it with slots in place of bytes.
 type turns struct {
 	limit int64
 
@@ -34,22 +34,34 @@ type Turn struct {
 // AwaitTurn blocks the connection's reader until there is room to build a response of about so many bytes. It
 // returns nil if the connection closed first.
 func (a *Account) AwaitTurn(bytes int64) *Turn {
-	q := &a.m.turns
-	t := &Turn{q: q, bytes: buildFactor * bytes, granted: make(chan struct{})}
-	q.update(func() { q.waiting = append(q.waiting, t) })
-	if q.waiters() > 0 {
+	t := a.m.turns.join(buildFactor * bytes)
+	if t.q.waiters() > 0 {
 		a.m.mu.Lock()
 		a.m.scheduleSweep()
 		a.m.mu.Unlock()
 	}
+	if !t.await(a) {
+		return nil
+	}
+	return t
+}
+
+func (q *turns) join(bytes int64) *Turn {
+	t := &Turn{q: q, bytes: bytes, granted: make(chan struct{})}
+	q.update(func() { q.waiting = append(q.waiting, t) })
+	return t
+}
+
+// await returns false if the connection closes before the turn begins.
+func (t *Turn) await(a *Account) bool {
 	if !a.await(t.granted) {
 		t.cancel()
-		return nil
+		return false
 	}
 	// Go runs a goroutine that another has woken before those that the network has woken. Without this line, a
 	// crowd that hands on its turns would keep the quorum's requests from a core.
 	runtime.Gosched()
-	return t
+	return true
 }
 
 func (t *Turn) cancel() {
