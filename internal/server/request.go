@@ -25,7 +25,7 @@ import (
 //	3. decode     decodes the body                      request memory, for more than 64 array elements
 //	4. refuses    turns clients from a sick broker      nothing
 //	5. park       charges a long poll to its own budget nothing
-//	6. awaitTurn  takes room for large Metadata         its connection's earlier responses, and then that room
+//	6. awaitTurn  holds ListOffsets and large Metadata  its connection's earlier responses, and then room for Metadata
 //	7. run        authorizes, and calls the handler     slots, for some listings; then whatever the handler waits for
 //	8. finish     charges and sends the response        its connection's earlier responses
 //	9. done       releases everything                   the client, which must read the response first
@@ -199,10 +199,15 @@ func (conn *connection) pollWait(lease *admission.Lease, requestedMs int32) int3
 	return duration.Int32Millis(wait)
 }
 
-// awaitTurn blocks a Metadata request whose response will be large until the node may build it. It returns false
-// if the connection has closed meanwhile.
+// awaitTurn blocks a client's ListOffsets until the responses before it are written, and a Metadata request whose
+// response will be large until the node may build it. It returns false if the connection has closed meanwhile.
 func (conn *connection) awaitTurn(x exchange) bool {
 	c := x.base()
+	// Java's consumer keeps the end offset of the later response. If that were older than the records of a Fetch
+	// before it, the lag would be negative, and Kafka Streams would stop the task until the partition's next record.
+	if req, ok := x.request().(*protocol.ListOffsetsRequest); ok && req.ReplicaId < 0 && conn.account != nil {
+		return conn.awaitEarlierResponses(c)
+	}
 	req, isMetadata := x.request().(*protocol.MetadataRequest)
 	if !isMetadata || conn.account == nil {
 		return true
@@ -219,7 +224,7 @@ func (conn *connection) awaitTurn(x exchange) bool {
 }
 
 // awaitEarlierResponses blocks until a call is its connection's only one. Behind a Fetch that waits for
-// records, its response would take memory, and look as if the client did not read it. The client decides
+// records, a large response would take memory, and look as if the client did not read it. The client decides
 // how long this takes, so the request is parked; without room for that, it does not wait.
 func (conn *connection) awaitEarlierResponses(c *call) (isOpen bool) {
 	conn.mu.Lock()
