@@ -38,8 +38,7 @@ func Shorten(message string) string {
 
 // ErrorFields are the error code and the error message of a response.
 func ErrorFields(err error) (code int16, message *string) {
-	var e *explainedError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*explainedError](err); ok {
 		message = &e.message
 	}
 	return kerr.Code(err), message

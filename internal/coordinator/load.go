@@ -26,7 +26,7 @@ func (sh *Shard) start(logs Logs) {
 		return
 	}
 	sh.load.started = sh.env.Monotonic()
-	log, err := logs.CoordinatorLog(sh.topic, sh.partition)
+	log, err := logs.CoordinatorLog(sh.cfg.Topic, sh.partition)
 	if err != nil {
 		sh.fail(err)
 		return
@@ -72,7 +72,7 @@ func (sh *Shard) chunk() {
 		err = sh.replay(b)
 	}
 	if err != nil {
-		sh.fail(fmt.Errorf("load %s-%d at offset %d: %w", sh.topic, sh.partition, sh.load.offset, err))
+		sh.fail(fmt.Errorf("load %s-%d at offset %d: %w", sh.cfg.Topic, sh.partition, sh.load.offset, err))
 		return
 	}
 	if len(b) == 0 { // nothing up to the end: compaction left no batch

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -95,11 +96,10 @@ func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	logger := r.logger.With("topic", r.cfg.Topic, "partition", partition)
 	logger.Debug("Loading coordinator state", "leaderEpoch", leaderEpoch)
 	sh := &Shard{
-		env: r.env, cfg: r.cfg, topic: r.cfg.Topic, partition: partition, epoch: leaderEpoch,
+		env: r.env, cfg: r.cfg, partition: partition, epoch: leaderEpoch,
 		queue:  r.env.NewQueue(r.cfg.Name + "-" + strconv.Itoa(int(partition))),
 		logger: logger, writeErrors: &r.writeErrors, loads: &r.loads,
 		builder: record.NewBuilder(0, r.cfg.Compression),
-		codec:   r.cfg.Compression,
 	}
 	sh.highWatermark.Store(-1)
 	sh.expiry = sh.NewTimer("commit timeout", sh.expire)
@@ -163,12 +163,7 @@ func (r *Runtime[S]) post(partition int32, name string, event func(S), refuse fu
 func (r *Runtime[S]) Partitions() []int32 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	ps := make([]int32, 0, len(r.shards))
-	for p := range r.shards {
-		ps = append(ps, p)
-	}
-	slices.Sort(ps)
-	return ps
+	return slices.Sorted(maps.Keys(r.shards))
 }
 
 // Close unloads everything, for good, and calls done when the last shard has answered all who waited.
@@ -176,12 +171,7 @@ func (r *Runtime[S]) Close(done func()) {
 	r.mu.Lock()
 	r.closed = true
 	var queues []env.Queue
-	ps := make([]int32, 0, len(r.shards))
-	for p := range r.shards {
-		ps = append(ps, p)
-	}
-	slices.Sort(ps)
-	for _, p := range ps {
+	for _, p := range slices.Sorted(maps.Keys(r.shards)) {
 		sh := r.shards[p].shard
 		delete(r.shards, p)
 		sh.status.Store(int32(closed))

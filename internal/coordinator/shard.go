@@ -43,7 +43,6 @@ type waiting struct {
 type Shard struct {
 	env       env.Env
 	cfg       Config
-	topic     string
 	partition int32
 	epoch     int32
 	queue     env.Queue
@@ -59,7 +58,6 @@ type Shard struct {
 	memory         memory
 
 	builder *record.Builder
-	codec   record.Compression
 
 	batchOpen bool  // builder holds records that are replayed but not appended yet
 	batchBase int64 // offset of the first of them

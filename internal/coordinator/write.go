@@ -14,7 +14,7 @@ const recordOverhead = 32
 // Write applies records atomically and calls done when they are committed, or cannot be any more.
 // Without records it is WhenCommitted.
 func (sh *Shard) Write(records []Record, done func(error)) {
-	sh.finish(sh.Apply(records), done)
+	sh.Finish(sh.Apply(records), done)
 }
 
 // WriteEach is Write for records that need not be atomic. It fills as many batches as it takes, so
@@ -24,10 +24,11 @@ func (sh *Shard) WriteEach(records []Record, done func(error)) {
 	for i := 0; i < len(records) && err == nil; i++ {
 		err = sh.Apply(records[i : i+1])
 	}
-	sh.finish(err, done)
+	sh.Finish(err, done)
 }
 
-func (sh *Shard) finish(err error, done func(error)) {
+// Finish calls done once all earlier writes are committed, or immediately if err is set.
+func (sh *Shard) Finish(err error, done func(error)) {
 	if err != nil {
 		done(err)
 		return
@@ -71,7 +72,7 @@ func (sh *Shard) openBatch() error {
 	if sh.batchOpen {
 		return nil
 	}
-	if err := sh.resetBatch(sh.codec); err != nil {
+	if err := sh.resetBatch(sh.cfg.Compression); err != nil {
 		return err
 	}
 	if err := sh.log.Writable(sh.epoch); err != nil {
@@ -127,7 +128,7 @@ func (sh *Shard) leads() bool { return !errors.Is(sh.log.Writable(sh.epoch), ker
 func (sh *Shard) appendBatch(to Appender) error {
 	batch, err := sh.builder.Build()
 	if err != nil {
-		return fmt.Errorf("append to %s-%d: %w", sh.topic, sh.partition, err)
+		return fmt.Errorf("append to %s-%d: %w", sh.cfg.Topic, sh.partition, err)
 	}
 	last, err := to(sh.epoch, batch)
 	if err != nil {
@@ -143,9 +144,9 @@ func (sh *Shard) appendBatch(to Appender) error {
 // COORDINATOR_NOT_AVAILABLE, UNKNOWN_SERVER_ERROR.
 func (sh *Shard) Append(records []Record) (first int64, err error) {
 	if len(records) == 0 {
-		return 0, fmt.Errorf("append to %s-%d: no records", sh.topic, sh.partition)
+		return 0, fmt.Errorf("append to %s-%d: no records", sh.cfg.Topic, sh.partition)
 	}
-	if err := sh.resetBatch(sh.codec); err != nil {
+	if err := sh.resetBatch(sh.cfg.Compression); err != nil {
 		return 0, err
 	}
 	sh.builder.SetSequence(0)
@@ -164,7 +165,7 @@ type TxnWriter struct {
 
 // WriteInTransaction is Write for records that take effect when the producer's transaction commits.
 func (sh *Shard) WriteInTransaction(w TxnWriter, records []Record, done func(error)) {
-	err := sh.resetBatch(sh.codec)
+	err := sh.resetBatch(sh.cfg.Compression)
 	if err == nil && len(records) > 0 {
 		sh.builder.SetProducer(w.ProducerID, w.ProducerEpoch, 0)
 		sh.builder.SetTransactional()
@@ -173,7 +174,7 @@ func (sh *Shard) WriteInTransaction(w TxnWriter, records []Record, done func(err
 			sh.replayOwn(sh.written-int64(len(records)), w.ProducerID, w.ProducerEpoch, records)
 		}
 	}
-	sh.finish(err, done)
+	sh.Finish(err, done)
 }
 
 // WriteMarker ends the producer's transaction in this partition.
@@ -185,7 +186,7 @@ func (sh *Shard) WriteMarker(w TxnWriter, marker record.EndTxn, done func(error)
 			err = sh.state.ReplayEndTxn(w.ProducerID, w.ProducerEpoch, marker.Commit)
 		}
 	}
-	sh.finish(err, done)
+	sh.Finish(err, done)
 }
 
 // replayOwn panics on a record that it cannot read back: going on would serve a state that no
@@ -193,7 +194,7 @@ func (sh *Shard) WriteMarker(w TxnWriter, marker record.EndTxn, done func(error)
 func (sh *Shard) replayOwn(first, producerID int64, producerEpoch int16, records []Record) {
 	for i, r := range records {
 		if err := sh.state.Replay(first+int64(i), producerID, producerEpoch, r.Key, r.Value); err != nil {
-			panic(fmt.Sprintf("coordinator %s-%d cannot replay its own record at offset %d: %v", sh.topic, sh.partition, first+int64(i), err))
+			panic(fmt.Sprintf("coordinator %s-%d cannot replay its own record at offset %d: %v", sh.cfg.Topic, sh.partition, first+int64(i), err))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -284,17 +285,19 @@ func (g *classicGroup) respondToSync(m *member, resp *protocol.SyncGroupResponse
 	return true
 }
 
-// replaceStatic moves a static member to a new member id, and returns the new member, which
-// newMember builds from the old one. Requests that are waiting under the old id get
-// FENCED_INSTANCE_ID.
-func (g *classicGroup) replaceStatic(instanceID, oldID, newID string, newMember func(*member) *member) *member {
+// moveStatic moves a static member to a new member id, starts its session again, and returns the new
+// member. Requests that are waiting under the old id get FENCED_INSTANCE_ID.
+func (s *shard) moveStatic(g *classicGroup, instanceID, oldID, newID string) *member {
 	old := g.byID[oldID]
 	g.respondToJoin(old, joinError(oldID, kerr.FencedInstanceId))
 	g.respondToSync(old, syncError(kerr.FencedInstanceId))
 	old.sessionTimer.Stop()
 
-	m := newMember(old)
+	m := new(*old)
 	m.id = newID
+	m.isNew = false
+	m.sessionTimer = s.newSessionTimer(g, m)
+	s.resetSessionTimer(m)
 	at := slices.Index(g.members, old)
 	g.members[at] = m
 	delete(g.byID, oldID)
@@ -320,7 +323,7 @@ func (g *classicGroup) electJoinedLeader() bool {
 		if m.pendingJoinResponse != nil {
 			g.leader = &m.id
 			g.logger().Info("Replaced a group leader that did not rejoin in time",
-				"oldLeader", current.id, "instanceId", stringOr(current.instanceID, ""), "leader", m.id)
+				"oldLeader", current.id, "instanceId", coordinator.StringOrEmpty(current.instanceID), "leader", m.id)
 			return true
 		}
 	}
@@ -356,19 +359,8 @@ func (g *classicGroup) selectProtocol() string {
 			}
 		}
 	}
-	names := slices.SortedFunc(maps.Keys(votes), func(a, b string) int {
-		if d := javaBucket(a) - javaBucket(b); d != 0 {
-			return int(d)
-		}
-		return 0
-	})
-	best := names[0]
-	for _, name := range names[1:] {
-		if votes[name] > votes[best] {
-			best = name
-		}
-	}
-	return best
+	names := slices.SortedFunc(maps.Keys(votes), func(a, b string) int { return cmp.Compare(javaBucket(a), javaBucket(b)) })
+	return slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
 // javaBucket returns the bucket of a key in a java.util.HashMap with the default of 16 buckets.
@@ -413,7 +405,8 @@ func (g *classicGroup) joinResponseMembers() []protocol.JoinGroupResponseMember 
 	members := make([]protocol.JoinGroupResponseMember, 0, len(g.members))
 	for _, m := range g.members {
 		d := protocol.NewJoinGroupResponseMember()
-		d.MemberId, d.GroupInstanceId, d.Metadata = m.id, m.instanceID, m.metadata(stringOr(g.protocol, ""))
+		d.MemberId, d.GroupInstanceId = m.id, m.instanceID
+		d.Metadata = m.metadata(coordinator.StringOrEmpty(g.protocol))
 		members = append(members, d)
 	}
 	return members
@@ -456,11 +449,4 @@ func (g *classicGroup) subscribedTo(topic string) bool {
 	}
 	_, ok := g.subscribedTopics[topic]
 	return ok
-}
-
-func stringOr(s *string, otherwise string) string {
-	if s == nil {
-		return otherwise
-	}
-	return *s
 }

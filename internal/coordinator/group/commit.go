@@ -63,7 +63,7 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 		t.errors = make([]int16, len(t.partitions))
 		records = slices.Grow(records, len(t.partitions))
 		for j, p := range t.partitions {
-			metadata := stringOr(p.CommittedMetadata, "")
+			metadata := coordinator.StringOrEmpty(p.CommittedMetadata)
 			if javaLength(metadata) > s.cfg.OffsetMetadataMaxBytes {
 				t.errors[j] = kerr.OffsetMetadataTooLarge.Code
 				continue

@@ -28,7 +28,7 @@ func (s *shard) maybeUpgrade(req *protocol.ConsumerGroupHeartbeatRequest) error 
 	})
 	// The joining member adds to the group's size, unless it replaces a static member.
 	addedMembers := 1
-	if _, replaces := old.staticMembers[stringOr(req.InstanceId, "")]; replaces {
+	if _, replaces := old.staticMembers[coordinator.StringOrEmpty(req.InstanceId)]; replaces {
 		addedMembers = 0
 	}
 	return withNewGroup(s, old.id, consumerType, func(g *consumer.Group) error {
@@ -97,7 +97,7 @@ func (s *shard) joinConsumerGroup(g *consumer.Group, r *joinRequest, respond joi
 		}
 	}
 	generation, err := g.JoinClassic(c, r.memberID == "")
-	s.whenCommitted(err, func(err error) {
+	s.rt.Finish(err, func(err error) {
 		if err != nil {
 			respond(joinError("", protocolError(err)))
 			return
@@ -112,7 +112,7 @@ func (s *shard) joinConsumerGroup(g *consumer.Group, r *joinRequest, respond joi
 func (s *shard) syncConsumerGroup(g *consumer.Group, r *syncRequest, respond func(*protocol.SyncGroupResponse)) {
 	heartbeat := membership.Heartbeat{MemberID: r.memberID, InstanceID: r.instanceID, Epoch: r.generation}
 	assigned, err := g.SyncClassic(heartbeat, r.protocolType, r.protocol)
-	s.whenCommitted(err, func(err error) {
+	s.rt.Finish(err, func(err error) {
 		if err != nil {
 			respond(syncError(protocolError(err)))
 			return

@@ -14,15 +14,6 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// whenCommitted calls done once all earlier writes are committed, or immediately if err is set.
-func (s *shard) whenCommitted(err error, done func(error)) {
-	if err != nil {
-		done(err)
-		return
-	}
-	s.rt.WhenCommitted(done)
-}
-
 // runAndCommit runs an event on a group's shard, and calls done when the event's writes are
 // committed. If validationErr is set, it skips the event and passes that error to done.
 func (s *Service) runAndCommit(name, groupID string, validationErr error, event func(*shard) error, done func(error)) {
@@ -30,7 +21,7 @@ func (s *Service) runAndCommit(name, groupID string, validationErr error, event 
 		done(validationErr)
 		return
 	}
-	s.do(name, groupID, func(sh *shard) { sh.whenCommitted(event(sh), done) }, done)
+	s.do(name, groupID, func(sh *shard) { sh.rt.Finish(event(sh), done) }, done)
 }
 
 // ConsumerGroupHeartbeat handles API key 68, versions 0–1 (KIP-848). v1 adds subscriptions by

@@ -88,7 +88,7 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 		l.GroupId, l.GroupState, l.GroupType = g.groupID(), g.stateName(), g.groupType().String()
 		switch g := g.(type) {
 		case *classicGroup:
-			l.ProtocolType = stringOr(g.protocolType, "")
+			l.ProtocolType = coordinator.StringOrEmpty(g.protocolType)
 		case *serverAssignedGroup:
 			l.ProtocolType = g.kind.String()
 		}
@@ -141,16 +141,16 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 		}
 		return d
 	}
-	d.GroupState, d.ProtocolType = g.stateName(), stringOr(g.protocolType, "")
+	d.GroupState, d.ProtocolType = g.stateName(), coordinator.StringOrEmpty(g.protocolType)
 	if g.state == stable {
-		d.ProtocolData = stringOr(g.protocol, "")
+		d.ProtocolData = coordinator.StringOrEmpty(g.protocol)
 	}
 	for _, m := range g.members {
 		dm := protocol.NewDescribeGroupsResponseDescribedGroupMember()
 		dm.MemberId, dm.GroupInstanceId, dm.ClientId, dm.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
 		dm.MemberAssignment = m.assignment
 		if g.state == stable {
-			dm.MemberMetadata = m.metadata(stringOr(g.protocol, ""))
+			dm.MemberMetadata = m.metadata(coordinator.StringOrEmpty(g.protocol))
 		}
 		d.Members = append(d.Members, dm)
 	}

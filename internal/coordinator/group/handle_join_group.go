@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -40,7 +41,7 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 		clientID: ctx.ClientID, clientHost: ctx.ClientHost(), mayDescribe: s.clientOf(ctx).MayDescribe,
 		protocolType: req.ProtocolType, protocols: copyProtocols(req.Protocols),
 		sessionTimeoutMs: req.SessionTimeoutMs, rebalanceTimeoutMs: req.RebalanceTimeoutMs,
-		reason:               stringOr(req.Reason, ""),
+		reason:               coordinator.StringOrEmpty(req.Reason),
 		requireKnownMemberID: version >= 4, supportsSkipAssignment: version >= 9,
 	}
 	if version == 0 {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -37,9 +38,9 @@ func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, 
 	s.do("LeaveGroup", req.GroupId, func(sh *shard) {
 		results, err := sh.leave(req.GroupId, members)
 		if err == nil && len(results) == 1 && results[0].ErrorCode == kerr.None {
-			sh.note(req.GroupId, ctx, event{isLeave: true, member: hashOfName(members[0].MemberId), reason: stringOr(members[0].Reason, "")})
+			sh.note(req.GroupId, ctx, event{isLeave: true, member: hashOfName(members[0].MemberId), reason: coordinator.StringOrEmpty(members[0].Reason)})
 		}
-		sh.whenCommitted(err, func(err error) {
+		sh.rt.Finish(err, func(err error) {
 			if err != nil {
 				results = nil
 			}

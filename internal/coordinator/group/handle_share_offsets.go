@@ -107,7 +107,7 @@ func (s *Service) changeShareGroup(
 			}
 		}
 		if err := withGroup(sh, groupID, shareType, create, func(g *sharegroup.Group) error {
-			change(g, func(err error) { sh.whenCommitted(err, done) })
+			change(g, func(err error) { sh.rt.Finish(err, done) })
 			return nil
 		}); err != nil {
 			done(err)

@@ -187,7 +187,8 @@ func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallba
 func (s *shard) joinResponse(g *classicGroup, m *member) *protocol.JoinGroupResponse {
 	resp := protocol.NewJoinGroupResponse()
 	resp.MemberId, resp.GenerationId = m.id, g.generation
-	resp.ProtocolName, resp.ProtocolType, resp.Leader = g.protocol, g.protocolType, stringOr(g.leader, "")
+	resp.ProtocolName, resp.ProtocolType = g.protocol, g.protocolType
+	resp.Leader = coordinator.StringOrEmpty(g.leader)
 	if g.isLeader(m.id) {
 		resp.Members = g.joinResponseMembers()
 	}
@@ -211,37 +212,27 @@ func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, respond jo
 	// not after its session timeout.
 	m.sessionTimer.Reset(newMemberJoinTimeout)
 	g.logger().Info("Member joined its group",
-		"memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
+		"memberId", id, "instanceId", coordinator.StringOrEmpty(r.instanceID), "clientHost", r.clientHost)
 	s.rebalanceOrCompleteJoin(g, "member "+id+" joined"+r.clientReason())
 }
 
 // replaceStatic handles a static member that has restarted and lost its member id (KIP-345). A
 // stable group does not rebalance unless the selected protocol changes.
 func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID string, respond joinCallback) {
-	formerLeader := stringOr(g.leader, "")
-	copyMember := func(original *member) *member {
-		c := *original
-		c.pendingJoinResponse, c.pendingSyncResponse, c.isNew = nil, nil, false
-		c.sessionTimer = s.newSessionTimer(g, &c)
-		return &c
-	}
-	m := g.replaceStatic(*r.instanceID, oldID, newID, copyMember)
-	m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
+	formerLeader := coordinator.StringOrEmpty(g.leader)
+	m := s.moveStatic(g, *r.instanceID, oldID, newID)
 	before := *m
 	g.updateMember(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
 
 	switch g.state {
 	case stable:
-		if stringOr(g.protocol, "") != g.selectProtocol() {
+		if coordinator.StringOrEmpty(g.protocol) != g.selectProtocol() {
 			s.rebalanceOrCompleteJoin(g, "static member "+*r.instanceID+" restarted with other protocols"+r.clientReason())
 			return
 		}
 		onStored := func(err error) { s.finishStaticRejoin(g, m, &before, r, oldID, formerLeader, err) }
-		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
-			onStored(err)
-			return
-		}
-		s.rt.WhenCommitted(onStored)
+		_, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)})
+		s.rt.Finish(err, onStored)
 	case completingRebalance:
 		// Restart the rebalance. The leader may have received the old member id, and would assign
 		// partitions to that id.
@@ -264,12 +255,7 @@ func (s *shard) finishStaticRejoin(g *classicGroup, m, before *member, r *joinRe
 		resp.GenerationId, resp.ProtocolName, resp.ProtocolType, resp.Leader = g.generation, g.protocol, g.protocolType, formerLeader
 		g.respondToJoin(m, resp)
 		g.updateMember(m, before.protocols, before.rebalanceTimeoutMs, before.sessionTimeoutMs, nil)
-		old := g.replaceStatic(*r.instanceID, m.id, oldID, func(original *member) *member {
-			c := *original
-			c.sessionTimer = s.newSessionTimer(g, &c)
-			return &c
-		})
-		old.sessionTimer.Reset(ms(old.sessionTimeoutMs))
+		s.moveStatic(g, *r.instanceID, m.id, oldID)
 		return
 	}
 	resp := s.joinResponse(g, m)
@@ -394,8 +380,7 @@ func (s *shard) completeJoin(g *classicGroup) {
 
 // protocolError returns the protocol error that err wraps, or UNKNOWN_SERVER_ERROR.
 func protocolError(err error) *kerr.Error {
-	var e *kerr.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return e
 	}
 	return kerr.UnknownServerError

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/limits/budget"
@@ -58,9 +59,9 @@ func (g groupOffsets) bytes() (n int) {
 }
 
 func (g *classicGroup) bytes() int {
-	n := len(stringOr(g.protocolType, "")) + len(stringOr(g.protocol, ""))
+	n := len(coordinator.StringOrEmpty(g.protocolType)) + len(coordinator.StringOrEmpty(g.protocol))
 	for _, m := range g.members {
-		n += memberBytes + len(m.id) + len(m.clientID) + len(stringOr(m.instanceID, "")) + len(m.protocolType)
+		n += memberBytes + len(m.id) + len(m.clientID) + len(coordinator.StringOrEmpty(m.instanceID)) + len(m.protocolType)
 		n += protocolBytes(m.protocols) + len(m.assignment)
 	}
 	for id := range g.pendingMembers {
@@ -124,7 +125,7 @@ func (s *shard) admitJoin(r *joinRequest) error {
 			return s.admitGrowth(size, r.requester)
 		}
 	}
-	size += memberBytes + len(r.groupID) + 2*len(r.clientID) + 2*len(stringOr(r.instanceID, "")) + len(r.protocolType)
+	size += memberBytes + len(r.groupID) + 2*len(r.clientID) + 2*len(coordinator.StringOrEmpty(r.instanceID)) + len(r.protocolType)
 	return s.rt.Admit(s.budgetStanding(r.groupID), size, r.requester)
 }
 
@@ -168,7 +169,7 @@ func (s *shard) admitCommit(r *commitRequest) error {
 			newOffsetBytes += topicBytes + len(t.name)
 		}
 		for _, p := range t.partitions {
-			metadata := len(stringOr(p.CommittedMetadata, ""))
+			metadata := len(coordinator.StringOrEmpty(p.CommittedMetadata))
 			switch old, exists := ofTopic.get(p.PartitionIndex); {
 			case !exists:
 				newOffsetBytes += offsetBytes + metadata

@@ -155,7 +155,7 @@ func (o *offsets) replayCommit(producerID int64, group, topic string, partition 
 	if o.pending[producerID] == nil {
 		o.pending[producerID] = make(groupOffsets)
 	}
-	o.pending[producerID].put(group, topic, partition, v)
+	o.pending[producerID].open(group).put(topic, partition, v)
 	if o.openProducers[group] == nil {
 		o.openProducers[group] = make(map[int64]struct{})
 	}

@@ -44,13 +44,14 @@ func offsetTombstone(group, topic string, partition int32) coordinator.Record {
 // nil, it uses the members' current assignments.
 func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Record {
 	v := protocol.NewGroupMetadataValue()
-	v.ProtocolType, v.Generation, v.Protocol, v.Leader = stringOr(g.protocolType, ""), g.generation, g.protocol, g.leader
+	v.ProtocolType, v.Protocol = coordinator.StringOrEmpty(g.protocolType), g.protocol
+	v.Generation, v.Leader = g.generation, g.leader
 	v.CurrentStateTimestamp = g.stateTimeMs
 	for _, m := range g.members {
 		d := protocol.NewGroupMetadataValueMemberMetadata()
 		d.MemberId, d.GroupInstanceId, d.ClientId, d.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
 		d.RebalanceTimeout, d.SessionTimeout = m.rebalanceTimeoutMs, m.sessionTimeoutMs
-		d.Subscription, d.Assignment = m.metadata(stringOr(g.protocol, "")), m.assignment
+		d.Subscription, d.Assignment = m.metadata(coordinator.StringOrEmpty(g.protocol)), m.assignment
 		if assignments != nil {
 			d.Assignment = assignments[m.id]
 		}
@@ -61,9 +62,9 @@ func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Rec
 
 func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMetadataKey{Group: id}) }
 
-// replay applies one record of the log. It skips unknown record types, which a newer release has
+// Replay applies one record of the log. It skips unknown record types, which a newer release has
 // written and may need again.
-func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
+func (s *shard) Replay(recordOffset, producerID int64, _ int16, key, value []byte) error {
 	// A key starts with its record type as an int16. Offset commits take a fast path.
 	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == recordtype.Offset || int16(key[1]) == recordtype.LegacyOffset) {
 		return s.replayOffset(recordOffset, producerID, key[2:], value)
@@ -174,7 +175,7 @@ func (s *shard) memberFromRecord(
 	m := &member{
 		id: d.MemberId, instanceID: d.GroupInstanceId, clientID: d.ClientId, clientHost: d.ClientHost,
 		rebalanceTimeoutMs: d.RebalanceTimeout, sessionTimeoutMs: d.SessionTimeout, protocolType: v.ProtocolType,
-		protocols:  []memberProtocol{{stringOr(v.Protocol, ""), slices.Clone(d.Subscription)}},
+		protocols:  []memberProtocol{{coordinator.StringOrEmpty(v.Protocol), slices.Clone(d.Subscription)}},
 		assignment: slices.Clone(d.Assignment),
 	}
 	if m.rebalanceTimeoutMs == -1 { // a record of version 0 has no rebalance timeout

@@ -96,7 +96,7 @@ func (s *shard) leave(
 		result.MemberId, result.GroupInstanceId = identity.MemberId, identity.GroupInstanceId
 		err := error(kerr.UnknownMemberId)
 		if ok {
-			err = s.leaveMember(g, identity.MemberId, identity.GroupInstanceId, stringOr(identity.Reason, ""))
+			err = s.leaveMember(g, identity.MemberId, identity.GroupInstanceId, coordinator.StringOrEmpty(identity.Reason))
 		}
 		if err == nil {
 			departed = append(departed, identity.MemberId)
@@ -104,14 +104,8 @@ func (s *shard) leave(
 		result.ErrorCode = kerr.Code(err)
 		results = append(results, result)
 	}
-	if len(departed) > 0 {
-		switch g.state {
-		case stable, completingRebalance:
-			s.rebalanceOrCompleteJoin(g, "members "+logattr.List(departed).String()+" left")
-		case preparingRebalance:
-			s.maybeCompleteJoin(g)
-		default:
-		}
+	if len(departed) > 0 && g.state != empty && g.state != dead {
+		s.rebalanceOrCompleteJoin(g, "members "+logattr.List(departed).String()+" left")
 	}
 	return results, nil
 }

@@ -38,11 +38,7 @@ func newShard(cfg *Config, host Host, rt shardRuntime) *shard {
 
 func (s *shard) nowMs() int64 { return s.rt.Now().UnixMilli() }
 
-// Replay, ReplayEndTxn, Loaded and Unloaded implement coordinator.State.
-
-func (s *shard) Replay(offset, producerID int64, _ int16, key, value []byte) error {
-	return s.replay(offset, producerID, key, value)
-}
+// Replay (in records.go), ReplayEndTxn, Loaded and Unloaded implement coordinator.State.
 
 func (s *shard) ReplayEndTxn(producerID int64, _ int16, commit bool) error {
 	s.offsets.replayEnd(producerID, commit)

@@ -128,11 +128,8 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 		s.respondToSyncs(g, nil)
 		g.transition(stable, s.nowMs())
 	}
-	if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, assignments)}); err != nil {
-		onStored(err)
-		return
-	}
-	s.rt.WhenCommitted(onStored)
+	_, err := s.rt.Append([]coordinator.Record{groupRecord(g, assignments)})
+	s.rt.Finish(err, onStored)
 }
 
 // resetAssignment clears the assignments of an abandoned generation, and fails the pending

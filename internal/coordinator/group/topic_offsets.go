@@ -118,10 +118,6 @@ func (g groupOffsets) open(group string) *topicOffsets {
 	return t
 }
 
-func (g groupOffsets) put(group, topic string, partition int32, o offset) {
-	g.open(group).put(topic, partition, o)
-}
-
 func (g groupOffsets) remove(group, topic string, partition int32) {
 	if t := g[group]; t != nil {
 		t.remove(topic, partition)

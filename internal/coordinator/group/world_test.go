@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -110,7 +111,7 @@ func (s *shard) dump() string {
 			fmt.Fprintf(&out, " type=%s gen=%d protocol=%s leader=%s\n", ptr(g.protocolType), g.generation, ptr(g.protocol), ptr(g.leader))
 			for _, m := range g.members {
 				fmt.Fprintf(&out, "  member %s instance=%s client=%s%s session=%d rebalance=%d reads=%s assignment=%q\n", m.id, ptr(m.instanceID),
-					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(stringOr(g.protocol, ""))), m.assignment)
+					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(coordinator.StringOrEmpty(g.protocol))), m.assignment)
 			}
 		case *serverAssignedGroup:
 			out.WriteString(dumpAssigned(g))

@@ -6,6 +6,7 @@ package memlog
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -147,11 +148,7 @@ func (l *Log) Commit() {
 	l.hold = false
 	l.high = l.end
 	high := l.high
-	ids := make([]int, 0, len(l.watchers))
-	for id := range l.watchers {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
+	ids := slices.Sorted(maps.Keys(l.watchers))
 	fns := make([]func(int64), 0, len(ids))
 	for _, id := range ids {
 		fns = append(fns, l.watchers[id])

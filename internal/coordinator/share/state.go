@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -81,11 +82,7 @@ type batchType interface {
 }
 
 func convert[To, From batchType](batches []From) []To {
-	out := make([]To, len(batches))
-	for i, b := range batches {
-		out[i] = To(Batch(b))
-	}
-	return out
+	return coordinator.ListField(batches, func(b From) To { return To(Batch(b)) })
 }
 
 type readBatch = protocol.ReadShareGroupStateResponseStateBatch

@@ -105,10 +105,10 @@ func (p *partition) forwarded(spans []span, err error) {
 		}
 	}
 	if err == nil {
-		p.lane.outages.wrote(records)
+		p.lane.outages.written.Add(records)
 	}
 	if err != nil && records > 0 && p.err == nil {
-		p.lane.outages.lose(records)
+		p.lane.outages.lost.Add(records)
 		p.lane.env.Logger().Error("Archiving records without dead letters", "group", p.key.Group, "topicId", p.key.Topic.String(),
 			"partition", p.key.Partition, "records", records, "firstOffset", spans[0].first, "lastOffset", spans[len(spans)-1].last, "error", err)
 	}

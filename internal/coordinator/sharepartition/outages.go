@@ -3,6 +3,7 @@ package sharepartition
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,7 +24,7 @@ type outages struct {
 	counts  map[Dependency]int64
 	nextLog map[Dependency]time.Duration
 
-	written, lost int64 // dead letters
+	written, lost atomic.Int64 // dead letters
 }
 
 // Stats is a snapshot for metrics.
@@ -40,7 +41,7 @@ func (m *Manager) Stats() Stats {
 	o := &m.outages
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := Stats{map[Dependency]int64{StateTopic: 0, DeadLetterTopic: 0}, o.lost, o.written}
+	s := Stats{map[Dependency]int64{StateTopic: 0, DeadLetterTopic: 0}, o.lost.Load(), o.written.Load()}
 	maps.Copy(s.Failures, o.counts)
 	return s
 }
@@ -57,18 +58,6 @@ func (o *outages) count(d Dependency, now time.Duration) bool {
 	}
 	o.nextLog[d] = now + outageLogInterval
 	return true
-}
-
-func (o *outages) lose(records int64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.lost += records
-}
-
-func (o *outages) wrote(records int64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.written += records
 }
 
 // reportOutage may be called from any goroutine.

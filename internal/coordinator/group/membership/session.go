@@ -156,16 +156,12 @@ func (g *Group[M]) SetDeadline(m *Member[M]) {
 
 // ClearDeadline undoes SetDeadline.
 func (m *Member[M]) ClearDeadline() {
-	if m.deadline != nil {
-		m.deadline.Stop()
-	}
+	m.deadline.Stop()
 }
 
 func (m *Member[M]) stopTimers() {
 	m.ClearDeadline()
-	if m.session != nil {
-		m.session.Stop()
-	}
+	m.session.Stop()
 }
 
 // removalRetry is the delay after a removal that could not be written.
