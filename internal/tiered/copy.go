@@ -30,13 +30,9 @@ func (p *partition) runCopy(done func(error)) {
 		done(errNotLeader)
 		return
 	}
-	p.sync(func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	p.sync(onSuccess(done, func() {
 		p.m.copiers.run(p.copyNext, done)
-	})
+	}))
 }
 
 // copyNext uploads the first segment that is not in the remote tier, if it is due. An upload is
@@ -61,11 +57,7 @@ func (p *partition) copyNext(done func(error)) {
 		return
 	}
 	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
-	p.announce(log, u, func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	p.announce(log, u, onSuccess(done, func() {
 		p.store(u, log, sealed, lineage, func(err error) {
 			switch current, currentEpoch := p.leaderLog(); {
 			case err == nil:
@@ -79,7 +71,7 @@ func (p *partition) copyNext(done func(error)) {
 				done(err)
 			}
 		})
-	})
+	}))
 }
 
 // nextToCopy returns nil unless the segment is stable and old enough for remote.copy.lag.*.
@@ -123,13 +115,9 @@ func (p *partition) announce(log *storage.Log, u *upload, done func(error)) {
 	case len(u.Epochs()) == 0:
 		done(fmt.Errorf("the segment at offset %d has no leader epoch; uploads resume when the records below offset %d are deleted", u.Base, u.Next))
 	case p.catalog().Current(u.Segment) == nil:
-		p.checkOldFormat(log, u, func(err error) {
-			if err != nil {
-				done(err)
-				return
-			}
+		p.checkOldFormat(log, u, onSuccess(done, func() {
 			p.shard.Append(u.StartRecord, done)
-		})
+		}))
 	default:
 		done(nil)
 	}

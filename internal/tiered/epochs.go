@@ -36,6 +36,7 @@ func (p *partition) repairEpochs(log *storage.Log) error {
 func localEpochsBefore(log *storage.Log, first checkpoint.EpochStart, from int64) (epochs []checkpoint.EpochStart, err error) {
 	for from < first.Start {
 		epoch, err := batchEpoch(log, from)
+		epoch = max(epoch, 0) // a message without an epoch counts as epoch 0, on which all replicas agree
 		if err != nil || epoch > first.Epoch {
 			return epochs, err
 		}
@@ -57,7 +58,7 @@ func localEpochsBefore(log *storage.Log, first checkpoint.EpochStart, from int64
 }
 
 // batchEpoch returns the epoch of the first batch from an offset on, or MaxInt32 if there is none.
-// A message without an epoch counts as epoch 0, on which all replicas agree.
+// The result is negative for a message of format 0 or 1, which has no epoch.
 func batchEpoch(log *storage.Log, offset int64) (int32, error) {
 	s, err := log.Read(offset, 1, true, math.MaxInt64)
 	defer s.Release()
@@ -68,5 +69,5 @@ func batchEpoch(log *storage.Log, offset int64) (int32, error) {
 	if err != nil {
 		return 0, err
 	}
-	return max(record.Batch(b).LeaderEpoch(), 0), nil
+	return record.Batch(b).LeaderEpoch(), nil
 }

@@ -12,15 +12,11 @@ import (
 
 // runExpiration is one run of the expirer task. Followers only refresh their view of the metadata.
 func (p *partition) runExpiration(done func(error)) {
-	p.sync(func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	p.sync(onSuccess(done, func() {
 		sweep := func(done func(error)) { p.m.expirers.run(p.sweep, done) }
 		steps := []func(done func(error)){p.checkGap, p.expire, sweep}
 		forEach(steps, func(step func(func(error)), done func(error)) { step(done) }, done)
-	})
+	}))
 }
 
 // expire applies retention.ms and retention.bytes, and deletes the remote segments that are garbage.
@@ -48,13 +44,9 @@ func (p *partition) expire(done func(error)) {
 		confirmedStart, _, err := p.retainedFrom(log)
 		done(cmp.Or(err, p.advanceStart(min(start, confirmedStart), "remote segment deletion")))
 	}
-	p.runConfirmed(log, epoch, advanceStart, func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	p.runConfirmed(log, epoch, advanceStart, onSuccess(done, func() {
 		p.collectGarbage(log, epoch, size, done)
-	})
+	}))
 }
 
 func (p *partition) collectGarbage(log *storage.Log, epoch int32, size int64, done func(error)) {
@@ -189,28 +181,20 @@ func (m *Manager) deleteSegment(s *catalog.Segment, done func(error)) {
 		m.finishDeletion(s, done)
 		return
 	}
-	m.update(s, catalog.DeleteStarted, func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	m.update(s, catalog.DeleteStarted, onSuccess(done, func() {
 		m.finishDeletion(s, done)
-	})
+	}))
 }
 
 func (m *Manager) finishDeletion(s *catalog.Segment, done func(error)) {
-	forEach(m.layout.Keys(s), m.store.Delete, m.onQueue(func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	forEach(m.layout.Keys(s), m.store.Delete, m.onQueue(onSuccess(done, func() {
 		m.update(s, catalog.DeleteFinished, func(err error) {
 			if err == nil {
 				m.env.Logger().Info("Deleted a remote segment", "partition", *s.PartitionID, "baseOffset", s.Base, "bytes", s.Size, "id", s.ID)
 			}
 			done(err)
 		})
-	}))
+	})))
 }
 
 const (
@@ -259,13 +243,9 @@ func (m *Manager) deleteListed(id catalog.PartitionID, uploads []string, match f
 			done(err)
 			return
 		}
-		forEach(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, func(err error) {
-			if err != nil {
-				done(err)
-				return
-			}
+		forEach(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, onSuccess(done, func() {
 			m.abortUploads(id, uploads, done)
-		})
+		}))
 	})
 }
 

@@ -2,9 +2,7 @@ package tiered
 
 import (
 	"fmt"
-	"math"
 
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -17,7 +15,7 @@ func (p *partition) checkOldFormat(log *storage.Log, u *upload, done func(error)
 		done(nil)
 		return
 	}
-	if isOld, err := startsWithOldFormat(log, max(u.Base, log.StartOffset())); err != nil || !isOld {
+	if epoch, err := batchEpoch(log, max(u.Base, log.StartOffset())); err != nil || epoch >= 0 {
 		done(err)
 		return
 	}
@@ -35,16 +33,6 @@ func (p *partition) checkOldFormat(log *storage.Log, u *upload, done func(error)
 			done(err)
 		})
 	}, done)
-}
-
-func startsWithOldFormat(log *storage.Log, offset int64) (bool, error) {
-	s, err := log.Read(offset, 1, true, math.MaxInt64)
-	defer s.Release()
-	if err != nil || s.Len == 0 {
-		return false, err
-	}
-	b, err := s.Bytes()
-	return err == nil && record.Batch(b).LeaderEpoch() < 0, err
 }
 
 // checkRunsOttla asks a broker, and calls done on the queue.

@@ -144,13 +144,9 @@ func (m *Manager) purge(id catalog.PartitionID, delay time.Duration) {
 		})
 	}
 	t.run = func(done func(error)) {
-		shard.Sync(func(err error) {
-			if err != nil {
-				done(err)
-				return
-			}
+		shard.Sync(onSuccess(done, func() {
 			m.expirers.run(next, done)
-		})
+		}))
 	}
 	m.purges[id] = t
 	t.schedule(delay)

@@ -32,7 +32,7 @@ func (m *Manager) Rebuild(id catalog.PartitionID, leader, leaderEpoch int32, emp
 		if empty && m.SkipsTieredRecords() {
 			positions = []int64{metalog.EarliestLocal, metalog.EarliestPendingUpload, metalog.Earliest}
 		}
-		forEach(positions, r.listOffset, r.onOffsetsListed)
+		forEach(positions, r.listOffset, onSuccess(r.finish, r.onOffsetsListed))
 	})
 }
 
@@ -63,12 +63,8 @@ func (r *rebuild) listOffset(position int64, done func(error)) {
 	})
 }
 
-func (r *rebuild) onOffsetsListed(err error) {
-	if err != nil {
-		r.finish(err)
-		return
-	}
-	r.p.shard.Sync(r.onMetadataSynced)
+func (r *rebuild) onOffsetsListed() {
+	r.p.shard.Sync(onSuccess(r.finish, r.onMetadataSynced))
 }
 
 // candidate is a remote segment whose records up to end may be part of the leader's log.
@@ -78,11 +74,7 @@ type candidate struct {
 	chosen  **catalog.Segment // set to segment if they are
 }
 
-func (r *rebuild) onMetadataSynced(err error) {
-	if err != nil {
-		r.finish(err)
-		return
-	}
+func (r *rebuild) onMetadataSynced() {
 	var candidates []candidate
 	for _, s := range r.p.catalog().Containing(r.prefix.End - 1) {
 		candidates = append(candidates, candidate{s, s.Next, &r.whole}, candidate{s, r.prefix.End, &r.partial})

@@ -10,19 +10,27 @@ import (
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
+// onSuccess returns the callback for an asynchronous step. It calls next if the step has succeeded,
+// and otherwise passes the step's error to done.
+func onSuccess(done func(error), next func()) func(error) {
+	return func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		next()
+	}
+}
+
 // forEach calls an asynchronous action for one item after the other, and stops at the first error.
 func forEach[T any](items []T, action func(T, func(error)), done func(error)) {
 	if len(items) == 0 {
 		done(nil)
 		return
 	}
-	action(items[0], func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
+	action(items[0], onSuccess(done, func() {
 		forEach(items[1:], action, done)
-	})
+	}))
 }
 
 // task repeats a job on the Manager's queue: after remote.log.manager.task.interval.ms, or after an
