@@ -221,8 +221,7 @@ func (c *Controller) updateFeatures(req *protocol.UpdateFeaturesRequest, version
 
 func (c *Controller) upgradeKRaftVersion(level int16, validateOnly bool) error {
 	err := c.quorum.UpgradeKRaftVersion(c.activeEpoch, level, validateOnly)
-	var upgradeErr *raft.UpgradeError
-	if errors.As(err, &upgradeErr) {
+	if upgradeErr, ok := errors.AsType[*raft.UpgradeError](err); ok {
 		return operation.Rejectf(upgradeErr.Err, "%s", upgradeErr.Message)
 	}
 	return err

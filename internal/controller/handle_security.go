@@ -133,9 +133,9 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 		return operation.Atomic(r, metadata.Versioned{Record: r}), nil
 	}, nil, func(r *metadata.DelegationTokenRecord, err error) {
 		resp := protocol.NewCreateDelegationTokenResponse()
-		resp.PrincipalType, resp.PrincipalName = splitPrincipal(owner)
+		resp.PrincipalType, resp.PrincipalName, _ = strings.Cut(owner, ":")
 		if version >= 3 {
-			resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = splitPrincipal(requester)
+			resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName, _ = strings.Cut(requester, ":")
 		}
 		if err != nil {
 			resp.ErrorCode, _ = operation.CodeAndMessage(err)
@@ -213,10 +213,4 @@ func tokenOwner(req *protocol.CreateDelegationTokenRequest, requester string) st
 		principalType = *req.OwnerPrincipalType
 	}
 	return principalType + ":" + *req.OwnerPrincipalName
-}
-
-// splitPrincipal splits a principal such as "User:alice".
-func splitPrincipal(p string) (principalType, name string) {
-	principalType, name, _ = strings.Cut(p, ":")
-	return principalType, name
 }

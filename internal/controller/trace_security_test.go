@@ -181,7 +181,7 @@ func (w *traceWorld) cmdCreateToken() {
 		req.OwnerPrincipalType, req.OwnerPrincipalName = &kind, &name
 	}
 	for _, p := range w.args("renewers") {
-		kind, name := splitPrincipal(p)
+		kind, name, _ := strings.Cut(p, ":")
 		req.Renewers = append(req.Renewers, protocol.CreateDelegationTokenRequestCreatableRenewers{
 			PrincipalType: kind, PrincipalName: name,
 		})

@@ -1,6 +1,7 @@
 package format
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -38,10 +39,7 @@ func ReadInfo(fsys env.FS, cfg *config.Node) *Info {
 		out.Found = append(out.Found, d.Path)
 		switch {
 		case d.Err != nil:
-			cause := errors.Unwrap(d.Err) // without the path, which stands in front
-			if cause == nil {
-				cause = d.Err
-			}
+			cause := cmp.Or(errors.Unwrap(d.Err), d.Err) // without the path, which stands in front
 			out.problem("Error loading %s: %v", filepath.Join(d.Path, layout.MetaPropertiesFile), cause)
 		case !d.formatted:
 			out.problem("%s is not formatted.", d.Path)

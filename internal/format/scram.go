@@ -1,7 +1,6 @@
 package format
 
 import (
-	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -9,12 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // mechanism is one of SCRAM's.
@@ -91,11 +93,7 @@ func (c *credential) parse(list string) error {
 		return err
 	}
 	if len(values) > 0 {
-		var unknown []string
-		for key := range values {
-			unknown = append(unknown, key)
-		}
-		slices.Sort(unknown)
+		unknown := slices.Sorted(maps.Keys(values))
 		return fmt.Errorf("--add-scram: unknown keys %s; use name, password, saltedpassword, salt or iterations",
 			strings.Join(unknown, ", "))
 	}
@@ -152,17 +150,9 @@ func (c *credential) record(rnd env.Rand) (*metadata.UserScramCredentialRecord, 
 			return nil, fmt.Errorf("make salted password: %w", err)
 		}
 	}
-	sign := func(text string) []byte {
-		h := hmac.New(m.hash, c.saltedPassword)
-		h.Write([]byte(text))
-		return h.Sum(nil)
-	}
-	stored := m.hash()
-	stored.Write(sign("Client Key"))
-	r := metadata.NewUserScramCredentialRecord()
-	r.Name, r.Mechanism, r.Salt, r.Iterations = c.name, m.code, c.salt, int32(c.iterations)
-	r.StoredKey, r.ServerKey = stored.Sum(nil), sign("Server Key")
-	return r, nil
+	return credentials.ScramRecord(&protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion{
+		Name: c.name, Mechanism: m.code, Iterations: int32(c.iterations), Salt: c.salt, SaltedPassword: c.saltedPassword,
+	}), nil
 }
 
 // randomSalt is 26 letters and digits, as Kafka's: about 134 bits.

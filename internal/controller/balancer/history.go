@@ -109,13 +109,14 @@ func (h *history) updateAssignments(d *image.Delta, img *image.Image, now time.D
 	}
 	for _, id := range reduced {
 		// An operator who moves the replicas off a dead broker has not asked for it to stay empty.
-		if b := img.Cluster.Broker(id); b != nil && !b.Fenced && !hasReplica(img, id) {
+		if b := img.Cluster.Broker(id); b != nil && !b.Fenced && !HasReplica(img, id) {
 			h.emptied[id] = true
 		}
 	}
 }
 
-func hasReplica(img *image.Image, broker int32) bool {
+// HasReplica reports whether any partition has a replica on the broker.
+func HasReplica(img *image.Image, broker int32) bool {
 	for t := range img.Topics.All() {
 		for _, p := range t.Partitions {
 			if p.HasReplica(broker) {

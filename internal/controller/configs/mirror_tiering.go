@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/ottla-io/ottla/internal/config"
 )
 
 const tieredKey = "remote.storage.enable"
@@ -17,10 +15,8 @@ func (m *Manager) fitLocalRetention(res Resource, settings []Alteration) (more [
 	if !m.isTiered(res) {
 		return nil
 	}
-	long := func(key string) (n int64) {
-		if v, _ := m.effective(config.Lookup(config.ScopeTopic, key), func(key string) (string, bool) { return m.value(res, key) }); v != nil {
-			n, _ = strconv.ParseInt(*v, 10, 64) // stored values have been validated
-		}
+	long := func(key string) int64 {
+		n, _ := strconv.ParseInt(m.topicValue(res.Name, key), 10, 64) // stored values have been validated
 		return n
 	}
 	const unlimited, sameAsTotal, sameAsLocal = -1, "-2", "-1"

@@ -102,7 +102,7 @@ func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version me
 			s.logger.Info("Deleted SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(r.Mechanism), "principal", principal)
 		default:
-			res.Records = append(res.Records, metadata.Versioned{Record: scramRecord(a.upsertion)})
+			res.Records = append(res.Records, metadata.Versioned{Record: ScramRecord(a.upsertion)})
 			s.logger.Info("Set SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism), "principal", principal)
 		}
@@ -207,9 +207,9 @@ func mechanismName(mechanism int8) string {
 	return strconv.Itoa(int(mechanism))
 }
 
-// scramRecord derives the keys that verify a client's proof (RFC 5802, section 3). The salted
+// ScramRecord derives the keys that verify a client's proof (RFC 5802, section 3). The salted
 // password is not stored, because anyone who read it could log in as the user.
-func scramRecord(
+func ScramRecord(
 	upsertion *protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion,
 ) *metadata.UserScramCredentialRecord {
 	newHash := scramHashes[upsertion.Mechanism]

@@ -1,8 +1,8 @@
 package quotas
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
@@ -40,27 +40,19 @@ func (e entity) sorted() entity {
 
 // key returns the canonical text of an entity. Names are quoted, so distinct entities have distinct
 // keys.
-func (e entity) key() string {
-	parts := make([]string, len(e))
-	for i, p := range e {
-		name := "<default>"
-		if p.EntityName != nil {
-			name = fmt.Sprintf("%q", *p.EntityName)
-		}
-		parts[i] = fmt.Sprintf("%q=%s", p.EntityType, name)
-	}
-	return strings.Join(parts, ",")
-}
+func (e entity) key() string { return e.format(strconv.Quote) }
 
 // String names the entity in messages, as in "client-id=app,user=<default>".
-func (e entity) String() string {
+func (e entity) String() string { return e.format(func(s string) string { return s }) }
+
+func (e entity) format(quote func(string) string) string {
 	parts := make([]string, len(e))
 	for i, p := range e {
 		name := "<default>"
 		if p.EntityName != nil {
-			name = *p.EntityName
+			name = quote(*p.EntityName)
 		}
-		parts[i] = p.EntityType + "=" + name
+		parts[i] = quote(p.EntityType) + "=" + name
 	}
 	return strings.Join(parts, ",")
 }

@@ -69,7 +69,7 @@ func (m *Manager) alterISR(brokerID int32, t *Topic, req *protocol.AlterPartitio
 		err = m.checkNotDemoted(t, p, isr)
 	}
 	if err != nil {
-		m.logRejectedISR(t, id, brokerID, err)
+		m.logger.Debug("Rejected ISR change", "topic", t.Name, "partition", id, "broker", brokerID, "error", err)
 		result.ErrorCode = kerr.Code(err)
 		return record, false
 	}

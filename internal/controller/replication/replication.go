@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"iter"
 	"log/slog"
 	"strconv"
@@ -88,10 +89,7 @@ type topicPartition struct {
 }
 
 func compareTopicPartition(a, b topicPartition) int {
-	if c := a.topicID.Compare(b.topicID); c != 0 {
-		return c
-	}
-	return int(a.partition) - int(b.partition)
+	return cmp.Or(a.topicID.Compare(b.topicID), cmp.Compare(a.partition, b.partition))
 }
 
 // New returns a manager without topics.

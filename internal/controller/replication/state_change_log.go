@@ -22,7 +22,3 @@ func (m *Manager) logPartitionChange(t *Topic, id int32, prev, next *partition) 
 		m.logger.Debug("Replayed partition change", "topic", t.Name, "partition", id, "change", next.Diff(prev))
 	}
 }
-
-func (m *Manager) logRejectedISR(t *Topic, id, brokerID int32, err error) {
-	m.logger.Debug("Rejected ISR change", "topic", t.Name, "partition", id, "broker", brokerID, "error", err)
-}
