@@ -159,9 +159,6 @@ func New(d Deps) *Broker {
 // the controller has unfenced the broker, or with the reason why it never will.
 func (b *Broker) Start(onRunning func(error)) { b.lifecycle.Start(onRunning) }
 
-// SetPreviousEpoch names the incarnation whose records the logs still have. Call it before Start.
-func (b *Broker) SetPreviousEpoch(epoch int64) { b.lifecycle.SetPreviousEpoch(epoch) }
-
 // Publishers returns the broker's image publishers, in the order in which they must see an image.
 func (b *Broker) Publishers() []image.Publisher {
 	return []image.Publisher{b.publisher, b.lifecycle.RegistrationTracker()}
@@ -176,21 +173,6 @@ func (b *Broker) Shutdown(timeout time.Duration, done func()) {
 		done()
 	})
 }
-
-// HeartbeatSilence returns the time since the last successful heartbeat response.
-func (b *Broker) HeartbeatSilence() time.Duration { return b.lifecycle.HeartbeatSilence() }
-
-// HeartbeatNow sends the next heartbeat at once.
-func (b *Broker) HeartbeatNow() { b.lifecycle.HeartbeatNow() }
-
-// HeartbeatOverdue returns how long ago the response to a heartbeat was due, or 0.
-func (b *Broker) HeartbeatOverdue() time.Duration { return b.lifecycle.HeartbeatOverdue() }
-
-// DirectoryOffline tells the controller that a log directory has failed.
-func (b *Broker) DirectoryOffline(id uuid.UUID) { b.lifecycle.DirectoryOffline(id) }
-
-// CordonDirectories tells the controller which log directories take no new replicas.
-func (b *Broker) CordonDirectories(ids []uuid.UUID) { b.lifecycle.CordonDirectories(ids) }
 
 // AssignDirectory tells the controller which log directory holds a replica, or soon will.
 // onAccepted, which may be nil, is called once when the controller has recorded it.
@@ -211,6 +193,9 @@ func (b *Broker) Image() *image.Image { return b.img.Load() }
 
 // ID returns the node id.
 func (b *Broker) ID() int32 { return b.id }
+
+// Lifecycle returns the manager of the broker's registration and heartbeats.
+func (b *Broker) Lifecycle() *lifecycle.Manager { return b.lifecycle }
 
 // Epoch returns the broker epoch of the latest registration, or -1 before the first.
 func (b *Broker) Epoch() int64 { return b.lifecycle.Epoch() }

@@ -1,8 +1,7 @@
 package broker
 
 import (
-	"slices"
-
+	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -98,29 +97,8 @@ func ErrorResponse(req protocol.Request, e *kerr.Error) protocol.Response {
 		resp := protocol.NewRemoveRaftVoterResponse()
 		resp.ErrorCode = code
 		return resp
-	}
-	return securityErrorResponse(req, code)
-}
-
-// securityErrorResponse is the part of ErrorResponse's switch that covers SCRAM credentials,
-// delegation tokens, quotas and ACLs. For any other request it returns an empty response.
-func securityErrorResponse(req protocol.Request, code int16) protocol.Response {
-	switch req := req.(type) {
 	case *protocol.AlterUserScramCredentialsRequest:
-		resp := protocol.NewAlterUserScramCredentialsResponse()
-		var users []string
-		for _, d := range req.Deletions {
-			users = append(users, d.Name)
-		}
-		for _, u := range req.Upsertions {
-			users = append(users, u.Name)
-		}
-		slices.Sort(users)
-		for _, u := range slices.Compact(users) {
-			resp.Results = append(resp.Results,
-				protocol.AlterUserScramCredentialsResponseAlterUserScramCredentialsResult{User: u, ErrorCode: code})
-		}
-		return resp
+		return credentials.ScramErrorResponse(req, e)
 	case *protocol.AlterClientQuotasRequest:
 		resp := protocol.NewAlterClientQuotasResponse()
 		for _, e := range req.Entries {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/controller/credentials"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -38,10 +39,7 @@ func (b *Broker) CreateDelegationToken(
 	// another.
 	if req.OwnerPrincipalName != nil && *req.OwnerPrincipalName != "" {
 		name = *req.OwnerPrincipalName
-		kind = ""
-		if req.OwnerPrincipalType != nil {
-			kind = *req.OwnerPrincipalType
-		}
+		kind = coordinator.StringOrEmpty(req.OwnerPrincipalType)
 	}
 	resp.PrincipalType, resp.PrincipalName = kind, name
 	resp.IssueTimestampMs, resp.ExpiryTimestampMs, resp.MaxTimestampMs = -1, -1, -1

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -141,10 +142,7 @@ func invalidMetadata(req *protocol.MetadataRequest, e *kerr.Error) *protocol.Met
 	resp.ErrorCode = e.Code
 	for _, t := range req.Topics {
 		r := protocol.NewMetadataResponseTopic()
-		r.Name = t.Name
-		if r.Name == nil {
-			r.Name = new("") // most versions cannot encode a null name
-		}
+		r.Name = cmp.Or(t.Name, new("")) // most versions cannot encode a null name
 		r.TopicId, r.ErrorCode = t.TopicId, e.Code
 		resp.Topics = append(resp.Topics, r)
 	}

@@ -289,12 +289,10 @@ func (c *produceCall) fillPartition(
 		e.Err = &messageError{kerr.PolicyViolation, readOnly.Error()}
 	}
 	c.b.mistakes.produce.Note(c.ctx, e.Err, "partition", fmt.Sprintf("%s-%d", c.topicName(t), index))
-	var withMessage *messageError
-	if errors.As(e.Err, &withMessage) {
+	if withMessage, ok := errors.AsType[*messageError](e.Err); ok {
 		r.ErrorMessage = &withMessage.message
 	}
-	var rejection *storage.RecordValidationError
-	if errors.As(e.Err, &rejection) {
+	if rejection, ok := errors.AsType[*storage.RecordValidationError](e.Err); ok {
 		r.ErrorMessage = &rejection.Message
 		for i := range rejection.Records {
 			r.RecordErrors = append(r.RecordErrors, protocol.ProduceResponseBatchIndexAndErrorMessage{

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/raft"
@@ -84,12 +85,8 @@ func topicsToReconfigure(d *image.Delta, img *image.Image, broker int32) (topics
 		return topics, true
 	}
 	// Keep only the topics that exist both before and after this change.
-	n := 0
-	for _, name := range topics {
-		if t := img.Topics.ByName(name); t != nil && d.Base().Topics.ByID(t.ID) != nil {
-			topics[n] = name
-			n++
-		}
-	}
-	return topics[:n], false
+	return slices.DeleteFunc(topics, func(name string) bool {
+		t := img.Topics.ByName(name)
+		return t == nil || d.Base().Topics.ByID(t.ID) == nil
+	}), false
 }

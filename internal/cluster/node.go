@@ -135,19 +135,15 @@ func (n *Node) open(report func(error)) (*life, error) {
 
 // HTTP is where the node shows its health and its metrics, host:port; empty if it does not, or does not run.
 func (n *Node) HTTP() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.life == nil || n.life.http == nil {
-		return ""
+	if l := n.currentLife(); l != nil && l.http != nil {
+		return l.http.Addr
 	}
-	return n.life.http.Addr
+	return ""
 }
 
 // Stop shuts the node down in order, and returns when that is done. It returns at once if the node does not run.
 func (n *Node) Stop() {
-	n.mu.Lock()
-	l := n.life
-	n.mu.Unlock()
+	l := n.currentLife()
 	if l == nil {
 		return
 	}
@@ -177,10 +173,13 @@ func (n *Node) Forget() {
 }
 
 // Running says whether the node was started, and neither stopped nor forgotten.
-func (n *Node) Running() bool {
+func (n *Node) Running() bool { return n.currentLife() != nil }
+
+// currentLife returns nil if the node does not run.
+func (n *Node) currentLife() *life {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.life != nil
+	return n.life
 }
 
 // QuorumLeader returns the node that leads the highest epoch with a known leader, or nil. A deposed
@@ -200,9 +199,7 @@ func (c *Cluster) QuorumLeader() (leader *Node) {
 }
 
 func (n *Node) leaderAndEpoch() raft.LeaderAndEpoch {
-	n.mu.Lock()
-	l := n.life
-	n.mu.Unlock()
+	l := n.currentLife()
 	if l == nil {
 		return raft.LeaderAndEpoch{LeaderID: -1}
 	}
@@ -211,11 +208,8 @@ func (n *Node) leaderAndEpoch() raft.LeaderAndEpoch {
 
 // CheckDiskSpace makes a running node measure its free disk space now.
 func (n *Node) CheckDiskSpace() {
-	n.mu.Lock()
-	life := n.life
-	n.mu.Unlock()
-	if life != nil {
-		life.node.CheckDiskSpace()
+	if l := n.currentLife(); l != nil {
+		l.node.CheckDiskSpace()
 	}
 }
 
@@ -224,12 +218,10 @@ func (n *Node) Config() *config.Node { return n.cfg }
 
 // Inspector returns the view into the node; nil if it does not run.
 func (n *Node) Inspector() *inspect.Inspector {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.life == nil {
-		return nil
+	if l := n.currentLife(); l != nil {
+		return l.inspector
 	}
-	return n.life.inspector
+	return nil
 }
 
 // Image returns the node's metadata, which is empty unless the node is running.

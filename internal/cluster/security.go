@@ -205,10 +205,9 @@ func (c *Cluster) ClientFile() string {
 
 // Dialer connects to a running node as the other nodes do.
 func (n *Node) Dialer() rpc.Dialer {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.life == nil {
+	l := n.currentLife()
+	if l == nil {
 		return rpc.Dialer{}
 	}
-	return rpc.Dialer{Security: n.life.node.Security().All()[cmp.Or(n.cfg.InterBrokerListener, n.cfg.ControllerListeners[0])]}
+	return rpc.Dialer{Security: l.node.Security().All()[cmp.Or(n.cfg.InterBrokerListener, n.cfg.ControllerListeners[0])]}
 }

@@ -34,7 +34,7 @@ func (n *Node) Budgets() *budget.Pool { return n.budgets.Pool }
 // that is worst for it.
 func (n *Node) UsageAfterFailover() (after [budget.KindCount]budget.Usage) {
 	var partitions []budget.Partition
-	topics := n.image().Topics
+	topics := n.Image().Topics
 	for k := range budget.KindCount {
 		topic := topics.ByName(budget.CoordinatorTopics[k])
 		if topic == nil {

@@ -62,7 +62,7 @@ func (c clockExchange) Send(ctx *rpc.Context, req protocol.Request, version int1
 			clusterTime = r.ClusterTime()
 		}
 		c.guard.Observe(clusterTime)
-		for b := range c.n.image().Cluster.Brokers() {
+		for b := range c.n.Image().Cluster.Brokers() {
 			if b.ID != c.n.cfg.NodeID {
 				c.n.hasPeers.Store(true)
 				break

@@ -101,6 +101,6 @@ func (n *Node) newLeadershipWatch() *replaced.Watch {
 	}
 	return replaced.New(replaced.Options{
 		Env: n.env, Config: n.cfg, Dialer: n.brokerDialer(), Conditions: n.conditions,
-		HeartbeatSilence: n.broker.HeartbeatSilence, DiskStalled: n.DiskStalled, Refuse: n.server.Refuse,
+		HeartbeatSilence: n.broker.Lifecycle().HeartbeatSilence, DiskStalled: n.DiskStalled, Refuse: n.server.Refuse,
 	})
 }

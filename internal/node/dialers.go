@@ -7,10 +7,10 @@ import (
 )
 
 // controllerDialer returns the settings for connections to controllers.
-func (n *Node) controllerDialer() rpc.Dialer { return n.dialer(n.cfg.ControllerListeners[0]) }
+func (n *Node) controllerDialer() rpc.Dialer { return n.Dialer(n.cfg.ControllerListeners[0]) }
 
 // brokerDialer returns the settings for connections to other brokers' inter-broker listener.
-func (n *Node) brokerDialer() rpc.Dialer { return n.dialer(n.cfg.InterBrokerListener) }
+func (n *Node) brokerDialer() rpc.Dialer { return n.Dialer(n.cfg.InterBrokerListener) }
 
 // replicaDialer returns the settings for the connections over which followers receive records.
 func (n *Node) replicaDialer() rpc.Dialer {
@@ -19,7 +19,8 @@ func (n *Node) replicaDialer() rpc.Dialer {
 	return d
 }
 
-func (n *Node) dialer(listener string) rpc.Dialer {
+// Dialer returns the settings for connections to a listener of other nodes.
+func (n *Node) Dialer(listener string) rpc.Dialer {
 	return rpc.Dialer{
 		Conditions:      n.conditions,
 		Security:        n.security.All()[listener],

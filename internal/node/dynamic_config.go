@@ -236,7 +236,7 @@ func (d *dynamicConfig) warnOfRejections(layers config.Layers) {
 // The broker's start waits for that, because a broker must not serve clients, or enforce retention,
 // with only the settings of its configuration file.
 func (d *dynamicConfig) whenApplied(fn func()) {
-	if l := d.n.image().Configs.Layers(d.n.cfg); len(l.Broker)+len(l.Cluster) == 0 {
+	if l := d.n.Image().Configs.Layers(d.n.cfg); len(l.Broker)+len(l.Cluster) == 0 {
 		d.caughtUp.Store(true)
 		fn()
 		return

@@ -143,7 +143,7 @@ func lowerLag(a, b int64) int64 {
 
 func (n *Node) assignedReplicas() map[replicaID]bool {
 	assigned := map[replicaID]bool{}
-	for t := range n.image().Topics.All() {
+	for t := range n.Image().Topics.All() {
 		for i, p := range t.Partitions {
 			if p.HasReplica(n.cfg.NodeID) {
 				assigned[replicaID{t.ID, i}] = true
@@ -159,7 +159,7 @@ func (n *Node) assignedReplicas() map[replicaID]bool {
 func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[storage.TopicPartition]lag) {
 	id, lags := n.cfg.NodeID, map[storage.TopicPartition]lag{}
 	unasked := map[int32][]followed{}
-	for t := range n.image().Topics.All() {
+	for t := range n.Image().Topics.All() {
 		for i, p := range t.Partitions {
 			if !p.HasReplica(id) || !p.HasLeader() || p.Leader == id || slices.Contains(p.AddingReplicas, id) {
 				continue

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/controller/balancer"
 )
 
 // Layout lists the addresses of all brokers' listeners, so that `ottla health` can try those that it does not use itself.
@@ -25,16 +25,7 @@ func (n *Node) Layout() *condition.Layout {
 		}
 	}
 	if img.Topics.Len() > 0 {
-		l.Emptied = slices.DeleteFunc(fenced, func(id int32) bool { return hasReplicas(img, id) })
+		l.Emptied = slices.DeleteFunc(fenced, func(id int32) bool { return balancer.HasReplica(img, id) })
 	}
 	return l
-}
-
-func hasReplicas(img *image.Image, broker int32) bool {
-	for t := range img.Topics.All() {
-		if slices.ContainsFunc(t.Partitions, func(p *image.Partition) bool { return slices.Contains(p.Replicas, broker) }) {
-			return true
-		}
-	}
-	return false
 }

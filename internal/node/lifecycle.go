@@ -53,7 +53,7 @@ func (n *Node) startBroker(onStarted func(error)) {
 		onStarted(errStopping)
 		return
 	}
-	n.broker.SetPreviousEpoch(n.completeEpoch())
+	n.broker.Lifecycle().SetPreviousEpoch(n.completeEpoch())
 	n.broker.Start(func(err error) {
 		if err != nil {
 			onStarted(err)
@@ -181,7 +181,7 @@ func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPar
 		n.onFault(fmt.Errorf("no working directory is left in log.dirs (%s): %w. Repair the disks and restart the node",
 			strings.Join(n.cfg.LogDirs, ", "), err))
 	case n.broker != nil:
-		n.broker.DirectoryOffline(id)
+		n.broker.Lifecycle().DirectoryOffline(id)
 		// Take the partitions offline in a background job. That needs their locks, and a request
 		// that holds such a lock may be blocked on the failed disk.
 		n.env.Go("partitions-offline", func() { n.replicas.Offline(logs, futures) })

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -93,9 +94,7 @@ func (n *Node) advertisedEndpoints() []image.Endpoint {
 func (n *Node) controllerEndpoints() []image.Endpoint {
 	var endpoints []image.Endpoint
 	for _, name := range n.cfg.ControllerListeners {
-		if l, ok := findListener(n.cfg.AdvertisedListeners, name); ok {
-			endpoints = append(endpoints, n.endpoint(l))
-		} else if l, ok := findListener(n.cfg.Listeners, name); ok {
+		if l, ok := findListener(slices.Concat(n.cfg.AdvertisedListeners, n.cfg.Listeners), name); ok {
 			endpoints = append(endpoints, n.endpoint(l))
 		}
 	}

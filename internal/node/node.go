@@ -220,7 +220,7 @@ func (n *Node) openLogManager() error {
 	if n.cfg.Bool("ottla.deletion.guard.enable") {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }
 	}
-	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
+	o.Settings = func(topic string) config.Topic { return n.Image().Configs.Topic(n.cfg, topic) }
 	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.Of(budget.Producers))
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
@@ -244,8 +244,9 @@ func (n *Node) openLogManager() error {
 
 func (n *Node) isLogDir(path string) bool { return slices.Contains(n.cfg.LogDirs, path) }
 
-// image returns the latest metadata image, which is empty until the loader exists.
-func (n *Node) image() *image.Image {
+// Image returns the latest metadata image that this node has loaded, which is empty until the
+// loader exists.
+func (n *Node) Image() *image.Image {
 	if n.loader == nil {
 		return image.Empty
 	}
@@ -258,7 +259,7 @@ func (n *Node) imageInEffect() *image.Image {
 	if n.broker != nil && n.broker.Image() != image.Empty {
 		return n.broker.Image()
 	}
-	return n.image()
+	return n.Image()
 }
 
 // Address returns the host:port that a listener is bound to, or "" if no such listener is open.
@@ -285,9 +286,6 @@ func (n *Node) Server() *server.Server { return n.server }
 
 // Logs returns the log manager.
 func (n *Node) Logs() *logdir.Manager { return n.logs }
-
-// Image returns the latest metadata image that this node has loaded.
-func (n *Node) Image() *image.Image { return n.image() }
 
 // ID returns the node id.
 func (n *Node) ID() int32 { return n.cfg.NodeID }

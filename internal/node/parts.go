@@ -3,7 +3,6 @@ package node
 import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
-	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // Config returns the node's static settings.
@@ -14,6 +13,3 @@ func (n *Node) ClusterID() string { return n.ensemble.ClusterID }
 
 // Groups returns the group coordinator, or nil without the broker role.
 func (n *Node) Groups() *group.Service { return n.groups }
-
-// Dialer returns the settings for connections to a listener of other nodes.
-func (n *Node) Dialer(listener string) rpc.Dialer { return n.dialer(listener) }

@@ -9,7 +9,7 @@ import (
 func (n *Node) newRepairs() *repair.Manager {
 	return repair.New(repair.Options{
 		Env: n.env, Config: n.cfg, Dialer: n.brokerDialer(), Replicas: n.replicas, Logs: n.logs, Conditions: n.conditions,
-		Image:          n.image,
+		Image:          n.Image,
 		HandOver:       func(topicID uuid.UUID, partition int32) { n.reporter.HandOver(topicID, partition) },
 		CancelHandOver: func(topicID uuid.UUID, partition int32) { n.reporter.CancelHandOver(topicID, partition) },
 	})

@@ -18,7 +18,7 @@ func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 		Network: n.reportNetwork(), BrokerEpoch: n.brokerEpoch, Conditions: n.conditions,
 		ReportLogs: n.reportsLogs(), Replicas: n.replicas, Image: n.broker.Image, LogDirs: n.logs.DirectoryIDs(),
 		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading,
-		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
+		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.Lifecycle().HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
 	}
 	if n.ctrl != nil {
 		o.Local = n.onReport

@@ -66,7 +66,7 @@ func (n *Node) Security() *security.Endpoints { return n.security }
 type credentials struct{ n *Node }
 
 func (c credentials) Scram(mechanism int8, user string) (sasl.ScramCredential, bool) {
-	r := c.n.image().Scram.Get(mechanism, user)
+	r := c.n.Image().Scram.Get(mechanism, user)
 	if r == nil {
 		return sasl.ScramCredential{}, false
 	}
@@ -74,7 +74,7 @@ func (c credentials) Scram(mechanism int8, user string) (sasl.ScramCredential, b
 }
 
 func (c credentials) DelegationToken(id string) (sasl.DelegationToken, bool) {
-	r, secret := c.n.image().DelegationTokens.Get(id), c.n.cfg.String("delegation.token.secret.key")
+	r, secret := c.n.Image().DelegationTokens.Get(id), c.n.cfg.String("delegation.token.secret.key")
 	if r == nil || secret == "" {
 		return sasl.DelegationToken{}, false
 	}

@@ -20,7 +20,7 @@ func (n *Node) openTelemetry() error {
 		return fmt.Errorf("%s: %w", key, err)
 	}
 	n.telemetry = telemetry.NewService(n.env, telemetry.Options{
-		MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Exporter: exporter,
+		MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.Image, Exporter: exporter,
 	})
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/broker/alterpartition"
@@ -58,7 +57,7 @@ func (n *Node) wire() {
 	snapshots.Outdates = n.settings.outdatesSnapshot()
 	n.loader.AddPublisher(snapshots)
 	if n.ctrl != nil {
-		ch := n.newChannel("controller-registration", n.cfg.Duration("controller.quorum.request.timeout.ms"))
+		ch := n.newChannel("controller-registration", channel.Options{Timeout: n.cfg.Duration("controller.quorum.request.timeout.ms")})
 		incarnation := uuid.Draw(n.env.Rand().Read)
 		n.controllerRegistration = lifecycle.NewControllerRegistration(n.env, ch, n.cfg.NodeID, incarnation, n.controllerEndpoints())
 		n.controllerRegistration.UnstableFeatures = n.cfg.Bool("unstable.feature.versions.enable")
@@ -93,7 +92,7 @@ func (n *Node) wireBroker() {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
 	n.replicas = replica.NewManager(n.env, replicaConfig, n.logs)
-	alterChannel := n.newChannel("alter-partition", n.cfg.Duration("controller.socket.timeout.ms"))
+	alterChannel := n.newChannel("alter-partition", channel.Options{Timeout: n.cfg.Duration("controller.socket.timeout.ms")})
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
 	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.replicaDialer()), n.replicas, n.brokerEpoch)
 	n.catchUp.fetchers = fetchers
@@ -108,7 +107,7 @@ func (n *Node) wireBroker() {
 	})
 	n.cleanShutdownEpoch = n.logs.PreviousEpoch() // before loading removes the markers
 	heartbeats := n.heartbeatChannel()
-	forwarding := n.newChannelWith("forwarding", channel.Options{Timeout: n.cfg.Duration("controller.socket.timeout.ms"), KeepOpen: true})
+	forwarding := n.newChannel("forwarding", channel.Options{Timeout: n.cfg.Duration("controller.socket.timeout.ms"), KeepOpen: true})
 	n.mirrors = n.newMirrors(forwarding)
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
@@ -120,7 +119,7 @@ func (n *Node) wireBroker() {
 		LoadedImage: n.loader.Image,
 		ReplicaPublisher: &replicaPublisher{
 			Manager: n.replicas, logs: n.logs, cfg: n.cfg, logger: n.env.Logger(), onReplicasOpen: n.repairs.StartScrub,
-			reportCordoned: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) },
+			reportCordoned: func(ids []uuid.UUID) { n.broker.Lifecycle().CordonDirectories(ids) },
 		},
 		Replicas: n.replicas, Coordinators: n.coordinators, Groups: n.groups,
 		CaughtUp: func() { n.settings.dynamic.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
@@ -135,11 +134,6 @@ func (n *Node) wireBroker() {
 
 func (n *Node) brokerEpoch() int64 { return n.broker.Epoch() }
 
-// newChannel creates a channel to the active controller.
-func (n *Node) newChannel(name string, timeout time.Duration) *channel.Manager {
-	return n.newChannelWith(name, channel.Options{Timeout: timeout})
-}
-
 // heartbeatChannel creates a channel that replaces a silent or broken connection before the
 // broker's session expires.
 func (n *Node) heartbeatChannel() *channel.Manager {
@@ -147,14 +141,15 @@ func (n *Node) heartbeatChannel() *channel.Manager {
 	if n.reportsLogs() {
 		clientID += protocol.ReportsLogsSuffix
 	}
-	return n.newChannelWith("heartbeat", channel.Options{
+	return n.newChannel("heartbeat", channel.Options{
 		ClientID: clientID,
 		Timeout:  n.cfg.Duration("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(),
-		OnDisconnect: func() { n.broker.HeartbeatNow() },
+		OnDisconnect: func() { n.broker.Lifecycle().HeartbeatNow() },
 	})
 }
 
-func (n *Node) newChannelWith(name string, o channel.Options) *channel.Manager {
+// newChannel creates a channel to the active controller.
+func (n *Node) newChannel(name string, o channel.Options) *channel.Manager {
 	o.NodeID, o.ClientID = n.cfg.NodeID, cmp.Or(o.ClientID, strconv.Itoa(int(n.cfg.NodeID)))
 	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {

@@ -1,6 +1,7 @@
 package assignments
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,10 +33,7 @@ type replicaID struct {
 }
 
 func (r replicaID) compare(o replicaID) int {
-	if c := r.topic.Compare(o.topic); c != 0 {
-		return c
-	}
-	return int(r.partition) - int(o.partition)
+	return cmp.Or(r.topic.Compare(o.topic), cmp.Compare(r.partition, o.partition))
 }
 
 // Manager tells the controller which log directory holds a replica, whenever the metadata names a
@@ -153,11 +151,7 @@ func (a *Manager) send() {
 // If the metadata already has the right directory, needsSending also treats the assignment as
 // accepted and calls its callback.
 func (a *Manager) needsSending(img *image.Image, r replicaID) bool {
-	t := img.Topics.ByID(r.topic)
-	if t == nil {
-		return false
-	}
-	p := img.Topics.Partition(t.Name, r.partition)
+	p := img.Topics.ByID(r.topic).Partition(r.partition)
 	if p == nil || !p.HasReplica(a.brokerID) {
 		return false
 	}

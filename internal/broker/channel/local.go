@@ -62,33 +62,23 @@ func LocalController(c *controller.Controller, q Quorum) func(*rpc.Context, prot
 			c.AssignReplicasToDirs(ctx, req, func(r *protocol.AssignReplicasToDirsResponse) { respond(r) })
 		case *protocol.MirrorRequest:
 			c.Mirror(ctx, req, func(r *protocol.MirrorResponse) { respond(r) })
+		case *protocol.AlterUserScramCredentialsRequest:
+			c.AlterUserScramCredentials(ctx, req, func(r *protocol.AlterUserScramCredentialsResponse) { respond(r) })
+		case *protocol.AlterClientQuotasRequest:
+			c.AlterClientQuotas(ctx, req, func(r *protocol.AlterClientQuotasResponse) { respond(r) })
+		case *protocol.CreateAclsRequest:
+			c.CreateAcls(ctx, req, func(r *protocol.CreateAclsResponse) { respond(r) })
+		case *protocol.DeleteAclsRequest:
+			c.DeleteAcls(ctx, req, func(r *protocol.DeleteAclsResponse) { respond(r) })
+		case *protocol.CreateDelegationTokenRequest:
+			c.CreateDelegationToken(ctx, req, func(r *protocol.CreateDelegationTokenResponse) { respond(r) })
+		case *protocol.RenewDelegationTokenRequest:
+			c.RenewDelegationToken(ctx, req, func(r *protocol.RenewDelegationTokenResponse) { respond(r) })
+		case *protocol.ExpireDelegationTokenRequest:
+			c.ExpireDelegationToken(ctx, req, func(r *protocol.ExpireDelegationTokenResponse) { respond(r) })
 		default:
-			return localSecurity(c, ctx, req, respond)
+			return false
 		}
 		return true
 	}
-}
-
-// localSecurity is the part of LocalController's switch that covers SCRAM credentials, delegation
-// tokens, quotas and ACLs. It returns false for any other request.
-func localSecurity(c *controller.Controller, ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool {
-	switch req := req.(type) {
-	case *protocol.AlterUserScramCredentialsRequest:
-		c.AlterUserScramCredentials(ctx, req, func(r *protocol.AlterUserScramCredentialsResponse) { respond(r) })
-	case *protocol.AlterClientQuotasRequest:
-		c.AlterClientQuotas(ctx, req, func(r *protocol.AlterClientQuotasResponse) { respond(r) })
-	case *protocol.CreateAclsRequest:
-		c.CreateAcls(ctx, req, func(r *protocol.CreateAclsResponse) { respond(r) })
-	case *protocol.DeleteAclsRequest:
-		c.DeleteAcls(ctx, req, func(r *protocol.DeleteAclsResponse) { respond(r) })
-	case *protocol.CreateDelegationTokenRequest:
-		c.CreateDelegationToken(ctx, req, func(r *protocol.CreateDelegationTokenResponse) { respond(r) })
-	case *protocol.RenewDelegationTokenRequest:
-		c.RenewDelegationToken(ctx, req, func(r *protocol.RenewDelegationTokenResponse) { respond(r) })
-	case *protocol.ExpireDelegationTokenRequest:
-		c.ExpireDelegationToken(ctx, req, func(r *protocol.ExpireDelegationTokenResponse) { respond(r) })
-	default:
-		return false
-	}
-	return true
 }

@@ -65,14 +65,6 @@ func IsNotController(resp protocol.Response) bool {
 		return r.ErrorCode == code
 	case *protocol.AssignReplicasToDirsResponse:
 		return r.ErrorCode == code
-	}
-	return hasSecurityAPIError(resp, code)
-}
-
-// hasSecurityAPIError reports whether a response about SCRAM credentials, delegation tokens, quotas
-// or ACLs contains the error code. It returns false for the response of any other API.
-func hasSecurityAPIError(resp protocol.Response, code int16) bool {
-	switch r := resp.(type) {
 	case *protocol.AlterUserScramCredentialsResponse:
 		return slices.ContainsFunc(r.Results, func(u protocol.AlterUserScramCredentialsResponseAlterUserScramCredentialsResult) bool {
 			return u.ErrorCode == code

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -19,26 +21,11 @@ type (
 	legacyResult      = protocol.AlterConfigsResponseAlterConfigsResourceResponse
 )
 
-// Operations of IncrementalAlterConfigs.
-const (
-	opSet      int8 = 0
-	opDelete   int8 = 1
-	opAppend   int8 = 2
-	opSubtract int8 = 3
-)
-
-// configChange is one operation on one config key.
-type configChange struct {
-	name  string
-	op    int8
-	value *string
-}
-
 // resourceChanges are the operations that a request has for one resource.
 type resourceChanges struct {
 	resourceType int8
 	name         string
-	changes      []configChange
+	changes      []configs.Alteration
 }
 
 // IncrementalAlterConfigs handles API key 44 on a broker, versions 0–1 (KIP-339). The broker runs
@@ -60,7 +47,7 @@ func (m *Manager) IncrementalAlterConfigs(
 	for i, r := range req.Resources {
 		result := incrementalResult{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		if e := errs[i]; e != nil {
-			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(e)
 		} else if r.ResourceType != image.ResourceBrokerLogger {
 			result.ErrorCode = kerr.UnknownServerError.Code // unless the controller has a result
 			forwarded.Resources = append(forwarded.Resources, r)
@@ -85,7 +72,7 @@ func incrementalChanges(req *protocol.IncrementalAlterConfigsRequest) []resource
 	for i, r := range req.Resources {
 		resources[i] = resourceChanges{resourceType: r.ResourceType, name: r.ResourceName}
 		for _, c := range r.Configs {
-			resources[i].changes = append(resources[i].changes, configChange{c.Name, c.ConfigOperation, c.Value})
+			resources[i].changes = append(resources[i].changes, configs.Alteration{Key: c.Name, Op: c.ConfigOperation, Value: c.Value})
 		}
 	}
 	return resources
@@ -100,7 +87,7 @@ func (m *Manager) AlterConfigs(
 	for i, r := range req.Resources {
 		resources[i] = resourceChanges{resourceType: r.ResourceType, name: r.ResourceName}
 		for _, c := range r.Configs {
-			resources[i].changes = append(resources[i].changes, configChange{c.Name, opSet, c.Value})
+			resources[i].changes = append(resources[i].changes, configs.Alteration{Key: c.Name, Op: configs.OpSet, Value: c.Value})
 		}
 	}
 	errs := m.validateAll(resources, legacyAPI)
@@ -110,7 +97,7 @@ func (m *Manager) AlterConfigs(
 	for i, r := range req.Resources {
 		result := legacyResult{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		if e := errs[i]; e != nil {
-			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(e)
 		} else {
 			result.ErrorCode = kerr.UnknownServerError.Code // unless the controller has a result
 			forwarded.Resources = append(forwarded.Resources, r)
@@ -153,26 +140,16 @@ const (
 	legacyAPI      = false // AlterConfigs replaces all keys of a resource
 )
 
-// apiError is an error code with a message for the client.
-type apiError struct {
-	code    *kerr.Error
-	message string
-}
-
-func newError(code *kerr.Error, format string, args ...any) *apiError {
-	return &apiError{code, fmt.Sprintf(format, args...)}
-}
-
 // validateAll returns one error for each resource, nil where the broker finds nothing wrong.
-func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []*apiError {
+func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []error {
 	counts := map[resourceKey]int{}
 	for _, a := range resources {
 		counts[resourceKey{a.resourceType, a.name}]++
 	}
-	out := make([]*apiError, len(resources))
+	out := make([]error, len(resources))
 	for i, a := range resources {
 		if counts[resourceKey{a.resourceType, a.name}] > 1 {
-			out[i] = newError(kerr.InvalidRequest, "resource %q is listed more than once; put its changes into one entry", a.name)
+			out[i] = operation.Rejectf(kerr.InvalidRequest, "resource %q is listed more than once; put its changes into one entry", a.name)
 		} else {
 			out[i] = m.validate(a, incremental)
 		}
@@ -180,16 +157,16 @@ func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []*
 	return out
 }
 
-func (m *Manager) validate(resource resourceChanges, incremental bool) *apiError {
+func (m *Manager) validate(resource resourceChanges, incremental bool) error {
 	seen := map[string]bool{}
 	var keysWithoutValue []string
 	for _, c := range resource.changes {
-		if seen[c.name] {
-			return newError(kerr.InvalidRequest, "config %s is listed more than once; change it once per request", c.name)
+		if seen[c.Key] {
+			return operation.Rejectf(kerr.InvalidRequest, "config %s is listed more than once; change it once per request", c.Key)
 		}
-		seen[c.name] = true
-		if c.op != opDelete && c.value == nil {
-			keysWithoutValue = append(keysWithoutValue, c.name)
+		seen[c.Key] = true
+		if c.Op != configs.OpDelete && c.Value == nil {
+			keysWithoutValue = append(keysWithoutValue, c.Key)
 		}
 	}
 	if len(keysWithoutValue) > 0 {
@@ -205,34 +182,34 @@ func (m *Manager) validate(resource resourceChanges, incremental bool) *apiError
 	case image.ResourceBroker:
 		return m.validateBrokerConfigs(resource, incremental)
 	}
-	return newError(kerr.InvalidRequest, "resource %q: this API cannot alter resources of type %d",
+	return operation.Rejectf(kerr.InvalidRequest, "resource %q: this API cannot alter resources of type %d",
 		resource.name, resource.resourceType)
 }
 
-func errNoValue(keys string) *apiError {
-	return newError(kerr.InvalidRequest, "config %s has no value; give one, or delete the config", keys)
+func errNoValue(keys string) error {
+	return operation.Rejectf(kerr.InvalidRequest, "config %s has no value; give one, or delete the config", keys)
 }
 
-func errUnknownOperation(c configChange) *apiError {
-	return newError(kerr.InvalidRequest,
-		"config %s: operation %d is unknown; use SET (0), DELETE (1), APPEND (2) or SUBTRACT (3)", c.name, c.op)
+func errUnknownOperation(c configs.Alteration) error {
+	return operation.Rejectf(kerr.InvalidRequest,
+		"config %s: operation %d is unknown; use SET (0), DELETE (1), APPEND (2) or SUBTRACT (3)", c.Key, c.Op)
 }
 
 // validateNodeID checks that a resource name is the id of this node.
-func validateNodeID(name string, nodeID int32) *apiError {
+func validateNodeID(name string, nodeID int32) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	switch {
 	case err != nil:
-		return newError(kerr.InvalidRequest, "resource name %q is not a node id; this is node %d", name, nodeID)
+		return operation.Rejectf(kerr.InvalidRequest, "resource name %q is not a node id; this is node %d", name, nodeID)
 	case int32(id) != nodeID:
-		return newError(kerr.InvalidRequest, "the request for node %s reached node %d; send it to node %s", name, nodeID, name)
+		return operation.Rejectf(kerr.InvalidRequest, "the request for node %s reached node %d; send it to node %s", name, nodeID, name)
 	}
 	return nil
 }
 
 // validateBrokerConfigs validates the broker configs as they would be after the change. An empty
 // resource name means the cluster-wide defaults.
-func (m *Manager) validateBrokerConfigs(resource resourceChanges, incremental bool) *apiError {
+func (m *Manager) validateBrokerConfigs(resource resourceChanges, incremental bool) error {
 	if resource.name != "" {
 		if err := validateNodeID(resource.name, m.cfg.NodeID); err != nil {
 			return err
@@ -261,7 +238,7 @@ func (m *Manager) validateBrokerConfigs(resource resourceChanges, incremental bo
 		return err
 	}
 	if err := m.validateTransition(current, proposed, level); err != nil {
-		return newError(kerr.InvalidRequest, "%s", err)
+		return operation.Rejectf(kerr.InvalidRequest, "%s", err)
 	}
 	return nil
 }
@@ -280,7 +257,7 @@ func (m *Manager) validateTransition(current, proposed config.Layers, level conf
 // validateDynamicKeys checks each key that is set at one level (this broker or the whole cluster):
 // the key must be changeable at run time at that level, and its value must be valid. It does not
 // check keys against each other.
-func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
+func validateDynamicKeys(proposed config.Layers, level config.Level) error {
 	values := proposed.Stored(level)
 	var readOnlyKeys, unprefixedKeys, perBrokerKeys []string
 	for _, name := range sortedKeys(values) {
@@ -296,10 +273,10 @@ func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
 	}
 	switch {
 	case len(readOnlyKeys) > 0:
-		return newError(kerr.InvalidRequest, "%s cannot change while the broker runs; edit its configuration file and restart it",
+		return operation.Rejectf(kerr.InvalidRequest, "%s cannot change while the broker runs; edit its configuration file and restart it",
 			strings.Join(readOnlyKeys, ", "))
 	case len(unprefixedKeys) > 0:
-		return newError(kerr.InvalidRequest,
+		return operation.Rejectf(kerr.InvalidRequest,
 			"%s can change at run time only for one listener; add the prefix listener.name.<name>.",
 			strings.Join(unprefixedKeys, ", "))
 	}
@@ -311,36 +288,36 @@ func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
 			if !errorNamesKey && config.BrokerDef(name) != nil && strings.Contains(values[name], "${") {
 				err = fmt.Errorf("resolve %s: %w", name, err)
 			}
-			return newError(kerr.InvalidRequest, "%s", err)
+			return operation.Rejectf(kerr.InvalidRequest, "%s", err)
 		}
 	}
 	if level == config.ClusterLevel && len(perBrokerKeys) > 0 {
-		return newError(kerr.InvalidRequest, "%s cannot have a cluster-wide default; set it for one broker id",
+		return operation.Rejectf(kerr.InvalidRequest, "%s cannot have a cluster-wide default; set it for one broker id",
 			strings.Join(perBrokerKeys, ", "))
 	}
 	return nil
 }
 
 // applyChange applies one operation to values.
-func applyChange(values map[string]string, c configChange) *apiError {
-	switch c.op {
-	case opSet:
-		values[c.name] = *c.value
-	case opDelete:
-		delete(values, c.name)
-	case opAppend, opSubtract:
-		def := config.Lookup(config.ScopeNode, c.name)
+func applyChange(values map[string]string, c configs.Alteration) error {
+	switch c.Op {
+	case configs.OpSet:
+		values[c.Key] = *c.Value
+	case configs.OpDelete:
+		delete(values, c.Key)
+	case configs.OpAppend, configs.OpSubtract:
+		def := config.Lookup(config.ScopeNode, c.Key)
 		switch {
 		case def == nil:
-			return newError(kerr.InvalidConfig, "broker config %s does not exist", c.name)
+			return operation.Rejectf(kerr.InvalidConfig, "broker config %s does not exist", c.Key)
 		case def.Type != config.TypeList:
-			return newError(kerr.InvalidConfig, "config %s is not a list, so APPEND and SUBTRACT do not apply; use SET", c.name)
+			return operation.Rejectf(kerr.InvalidConfig, "config %s is not a list, so APPEND and SUBTRACT do not apply; use SET", c.Key)
 		}
-		old, ok := values[c.name]
+		old, ok := values[c.Key]
 		if !ok {
 			old = def.Default
 		}
-		values[c.name] = editList(old, c)
+		values[c.Key] = editList(old, c)
 	default:
 		return errUnknownOperation(c)
 	}
@@ -348,17 +325,17 @@ func applyChange(values map[string]string, c configChange) *apiError {
 }
 
 // editList applies an APPEND or a SUBTRACT to a comma-separated list.
-func editList(list string, c configChange) string {
+func editList(list string, c configs.Alteration) string {
 	items := slices.DeleteFunc(strings.Split(list, ","), func(s string) bool { return s == "" })
 	isListed := map[string]bool{}
 	for _, item := range items {
 		isListed[item] = true
 	}
-	for item := range strings.SplitSeq(*c.value, ",") {
-		if c.op == opAppend && !isListed[item] {
+	for item := range strings.SplitSeq(*c.Value, ",") {
+		if c.Op == configs.OpAppend && !isListed[item] {
 			items = append(items, item)
 		}
-		isListed[item] = c.op == opAppend
+		isListed[item] = c.Op == configs.OpAppend
 	}
 	return strings.Join(slices.DeleteFunc(items, func(item string) bool { return !isListed[item] }), ",")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/logging"
@@ -118,7 +119,7 @@ func (d *describer) describe(r *describedResource) {
 		case name == "" && !isLogger:
 			d.describeClusterDefaults(r)
 		case idErr != nil:
-			fail(idErr.code, "%s", idErr.message)
+			r.ErrorCode, r.ErrorMessage = operation.CodeAndMessage(idErr)
 		case isLogger:
 			d.describeLoggers(r)
 		default:
@@ -178,11 +179,8 @@ func (d *describer) describeBroker(r *describedResource) {
 			valueByName[e.Key] = e.Value
 		}
 	}
-	for _, m := range []map[string]string{d.layers.Cluster, d.layers.Broker} {
-		for name, value := range m {
-			valueByName[name] = value
-		}
-	}
+	maps.Copy(valueByName, d.layers.Cluster)
+	maps.Copy(valueByName, d.layers.Broker)
 	for _, name := range sortedKeys(valueByName) {
 		if !d.wants(name) {
 			d.cost++ // it was collected and sorted all the same

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/logging"
@@ -27,7 +29,7 @@ func (m *Manager) IncrementalAlterControllerConfigs(
 		}
 		result := incrementalResult{ResourceType: resource.resourceType, ResourceName: resource.name}
 		if err := validateLoggers(m.cfg.NodeID, resource); err != nil {
-			result.ErrorCode, result.ErrorMessage = err.code.Code, &err.message
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
 		} else if !req.ValidateOnly {
 			m.setLoggers(ctx, resource)
 		}
@@ -40,25 +42,25 @@ func (m *Manager) IncrementalAlterControllerConfigs(
 }
 
 // validateLoggers validates a change of the BROKER_LOGGER resource of a node.
-func validateLoggers(nodeID int32, resource resourceChanges) *apiError {
+func validateLoggers(nodeID int32, resource resourceChanges) error {
 	if err := validateNodeID(resource.name, nodeID); err != nil {
 		return err
 	}
 	for _, c := range resource.changes {
 		switch {
-		case c.op == opAppend || c.op == opSubtract:
-			return newError(kerr.InvalidRequest, "logger %s: a level is not a list; use SET or DELETE", c.name)
-		case c.op != opSet && c.op != opDelete:
+		case c.Op == configs.OpAppend || c.Op == configs.OpSubtract:
+			return operation.Rejectf(kerr.InvalidRequest, "logger %s: a level is not a list; use SET or DELETE", c.Key)
+		case c.Op != configs.OpSet && c.Op != configs.OpDelete:
 			return errUnknownOperation(c)
-		case !slices.Contains(logging.Names(), c.name):
-			return newError(kerr.InvalidConfig, "logger %s does not exist; describe the broker's loggers to list them", c.name)
-		case c.op == opDelete && c.name == logging.Root:
-			return newError(kerr.InvalidRequest, "logger root has no parent to inherit a level from; use SET instead of DELETE")
-		case c.op == opSet && c.value == nil:
-			return errNoValue(c.name)
-		case c.op == opSet && !slices.Contains(logging.LevelNames(), *c.value):
-			return newError(kerr.InvalidConfig, "logger %s: level %q is unknown; use one of %s",
-				c.name, *c.value, strings.Join(logging.LevelNames(), ", "))
+		case !slices.Contains(logging.Names(), c.Key):
+			return operation.Rejectf(kerr.InvalidConfig, "logger %s does not exist; describe the broker's loggers to list them", c.Key)
+		case c.Op == configs.OpDelete && c.Key == logging.Root:
+			return operation.Rejectf(kerr.InvalidRequest, "logger root has no parent to inherit a level from; use SET instead of DELETE")
+		case c.Op == configs.OpSet && c.Value == nil:
+			return errNoValue(c.Key)
+		case c.Op == configs.OpSet && !slices.Contains(logging.LevelNames(), *c.Value):
+			return operation.Rejectf(kerr.InvalidConfig, "logger %s: level %q is unknown; use one of %s",
+				c.Key, *c.Value, strings.Join(logging.LevelNames(), ", "))
 		}
 	}
 	return nil
@@ -68,12 +70,12 @@ func validateLoggers(nodeID int32, resource resourceChanges) *apiError {
 func (m *Manager) setLoggers(ctx *rpc.Context, resource resourceChanges) {
 	for _, c := range resource.changes {
 		level := "" // inherit from the parent logger
-		if c.op == opSet {
-			level = *c.value
+		if c.Op == configs.OpSet {
+			level = *c.Value
 		}
-		m.Levels.Set(c.name, level)
+		m.Levels.Set(c.Key, level)
 		if m.Logger != nil {
-			m.Logger.Info("Changed log level", "name", c.name, "to", m.Levels.Get(c.name), "principal", ctx.Principal)
+			m.Logger.Info("Changed log level", "name", c.Key, "to", m.Levels.Get(c.Key), "principal", ctx.Principal)
 		}
 	}
 }

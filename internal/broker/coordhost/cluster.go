@@ -37,16 +37,6 @@ func (h *Host) Leader(topic string, partition int32) (broker int32, exists bool)
 	return image.NoLeader, false
 }
 
-// TopicByName returns a topic of the current image, or false if it does not exist.
-func (h *Host) TopicByName(name string) (group.Topic, bool) {
-	return groupTopic(h.image().Topics.ByName(name))
-}
-
-// TopicByID returns a topic of the current image, or false if it does not exist.
-func (h *Host) TopicByID(id uuid.UUID) (group.Topic, bool) {
-	return groupTopic(h.image().Topics.ByID(id))
-}
-
 // PartitionCount returns a topic's number of partitions, or 0 if the topic does not exist.
 func (h *Host) PartitionCount(topic string) int32 {
 	t, _ := h.TopicByName(topic)
@@ -150,14 +140,16 @@ func (h *Host) EndOffset(topic string, partition int32, done func(int64, error))
 // Topics returns the group coordinator's view of the topics in the current image.
 func Topics(current func() *image.Image) group.Topics { return imageTopics{current} }
 
-type imageTopics struct{ current func() *image.Image }
+type imageTopics struct{ image func() *image.Image }
 
+// TopicByName returns a topic of the current image, or false if it does not exist.
 func (t imageTopics) TopicByName(name string) (group.Topic, bool) {
-	return groupTopic(t.current().Topics.ByName(name))
+	return groupTopic(t.image().Topics.ByName(name))
 }
 
+// TopicByID returns a topic of the current image, or false if it does not exist.
 func (t imageTopics) TopicByID(id uuid.UUID) (group.Topic, bool) {
-	return groupTopic(t.current().Topics.ByID(id))
+	return groupTopic(t.image().Topics.ByID(id))
 }
 
 func groupTopic(t *image.Topic) (group.Topic, bool) {

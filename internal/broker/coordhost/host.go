@@ -56,10 +56,10 @@ type Deps struct {
 // share.Cluster and sharepartition.Host, and those interfaces document its methods in full. A zero
 // Host may be handed to a coordinator, but Bind must be called before its first use.
 type Host struct {
+	imageTopics
 	env             env.Env
 	cfg             *config.Node
 	id              int32
-	image           func() *image.Image
 	replicas        *replica.Manager
 	controller      channel.Sender
 	autoCreator     *topics.AutoCreator

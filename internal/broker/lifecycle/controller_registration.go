@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/channel"
@@ -61,10 +62,7 @@ func (c *ControllerRegistration) OnControllerChange(raft.LeaderAndEpoch) {}
 // OnMetadataUpdate registers again if needed, after a change of this controller's registration or
 // of the metadata.version.
 func (c *ControllerRegistration) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	registrationChanged := false
-	for _, id := range d.Controllers() {
-		registrationChanged = registrationChanged || id == c.id
-	}
+	registrationChanged := slices.Contains(d.Controllers(), c.id)
 	if !registrationChanged && !d.MetadataVersionChanged() {
 		return
 	}

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -123,10 +124,7 @@ func (m *Manager) sendHeartbeat() {
 	if m.state >= Recovery && m.cordoningSupported() {
 		req.CordonedLogDirs = append([]uuid.UUID{}, m.cordonedDirs...)
 	}
-	for dir := range m.failedDirsAcked {
-		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
-	}
-	slices.SortFunc(req.OfflineLogDirs, uuid.UUID.Compare)
+	req.OfflineLogDirs = slices.SortedFunc(maps.Keys(m.failedDirsAcked), uuid.UUID.Compare)
 	reportedDirs := req.OfflineLogDirs
 	m.send("heartbeat response", req, heartbeatVersion, func(resp protocol.Response, err error) {
 		r, _ := resp.(*protocol.BrokerHeartbeatResponse)

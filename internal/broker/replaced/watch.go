@@ -208,10 +208,9 @@ func (w *Watch) isIsolated() bool {
 func (w *Watch) partitionsWithSuccessor(img *image.Image) (ids []partitionID) {
 	for _, p := range w.peers {
 		for _, led := range p.partitions {
-			if t := img.Topics.ByID(led.id.topic); t != nil {
-				if state := img.Topics.Partition(t.Name, led.id.index); len(state.ISR)+len(state.ELR) > 1 {
-					ids = append(ids, led.id)
-				}
+			state := img.Topics.ByID(led.id.topic).Partition(led.id.index)
+			if state != nil && len(state.ISR)+len(state.ELR) > 1 {
+				ids = append(ids, led.id)
 			}
 		}
 	}
