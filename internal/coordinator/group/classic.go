@@ -348,7 +348,7 @@ func (g *classicGroup) nextGeneration(nowMs int64) {
 
 // selectProtocol lets each member vote for its most preferred protocol among those that all members
 // support. Ties are broken in the iteration order of a Java HashMap, so that Kafka and Ottla choose
-// the same protocol.
+// the same protocol. Within one bucket of that map, the name decides.
 func (g *classicGroup) selectProtocol() string {
 	votes := make(map[string]int)
 	for _, m := range g.members {
@@ -359,7 +359,9 @@ func (g *classicGroup) selectProtocol() string {
 			}
 		}
 	}
-	names := slices.SortedFunc(maps.Keys(votes), func(a, b string) int { return cmp.Compare(javaBucket(a), javaBucket(b)) })
+	names := slices.SortedFunc(maps.Keys(votes), func(a, b string) int {
+		return cmp.Or(cmp.Compare(javaBucket(a), javaBucket(b)), cmp.Compare(a, b))
+	})
 	return slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
