@@ -40,7 +40,8 @@ func readClasses(t *testing.T, onlyQuick bool) (parallel, serial []string) {
 
 // result is one case: a test method with one set of arguments. Its status is pass, fail, skipped,
 // internals (it asked for an object inside Kafka's server) or no-server (it started none).
-type result struct{ method, status, name, detail string }
+// Its unit is the method or the class that ran as one, and names the files of its result and its log.
+type result struct{ unit, method, status, name, detail string }
 
 func readResults(t *testing.T, dir string) (all []result) {
 	files, _ := filepath.Glob(filepath.Join(dir, "*.result"))
@@ -50,8 +51,8 @@ func readResults(t *testing.T, dir string) (all []result) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			f := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 4)
-			all = append(all, result{strings.TrimSuffix(filepath.Base(file), ".result"), f[0], f[2], f[3]})
+			f := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 5)
+			all = append(all, result{strings.TrimSuffix(filepath.Base(file), ".result"), f[0], f[1], f[3], f[4]})
 		}
 	}
 	return all
@@ -60,17 +61,17 @@ func readResults(t *testing.T, dir string) (all []result) {
 // timingRetries is how often a method of testdata/timing.txt may run again.
 const timingRetries = 3
 
-// forgetLostRaces removes the failed results of the methods in testdata/timing.txt, so that they run again. It returns their classes.
+// forgetLostRaces removes the results of the units in which a method of testdata/timing.txt has failed, so that they run again. It returns their classes.
 func forgetLostRaces(t *testing.T, dir string) map[string]bool {
-	classes, all := map[string]bool{}, readResults(t, dir)
+	classes := map[string]bool{}
 	for _, line := range readLines(t, "testdata/timing.txt") {
-		method := line[0]
+		method, all := line[0], readResults(t, dir)
 		i := slices.IndexFunc(all, func(r result) bool { return r.method == method && r.status == "fail" })
 		if i < 0 {
 			continue
 		}
 		t.Logf("%s runs again after: %s", method, all[i].detail)
-		path := filepath.Join(dir, method)
+		path := filepath.Join(dir, all[i].unit)
 		if err := errors.Join(os.Remove(path+".result"), os.Remove(path+".log")); err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +120,7 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 			counts["unexpected"]++
 			t.Errorf("%s %s: %s: %s", r.method, r.name, r.status, r.detail)
 			if *results == "" {
-				t.Log(logTail(filepath.Join(dir, r.method+".log")))
+				t.Log(logTail(filepath.Join(dir, r.unit+".log")))
 			}
 		}
 	}

@@ -22,16 +22,17 @@ var (
 	quick   = flag.Bool("quick", false, "run only the classes marked quick")
 	cases   = flag.String("cases", "", "run only the methods whose CLASS#METHOD has this `regexp`")
 	kafka   = flag.Bool("kafka", false, "run against Kafka, where every failure is reported")
-	results = flag.String("results", "", "keep logs and results in this `directory`, and skip the methods that it has")
-	stop    = flag.Duration("stop-after", 24*time.Hour, "start no method after this time; a later run with the same -results resumes")
+	results = flag.String("results", "", "keep logs and results in this `directory`, and skip the methods and classes that it has")
+	stop    = flag.Duration("stop-after", 24*time.Hour, "start no method or class after this time; a later run with the same -results resumes")
 	lanes   = flag.Int("lanes", 8, "methods that run at once")
 )
 
 // serialJVMs run the classes that need a JVM to themselves.
-const serialJVMs = 3
+// Connect's get JVMs in which no other test has changed the login, and more of them, because they mostly wait.
+const serialJVMs, connectJVMs = 3, 5
 
 // These keep a run from passing although its cases were skipped.
-const minPassed, minPassedQuick = 1400, 450
+const minPassed, minPassedQuick = 1550, 450
 
 func TestMain(m *testing.M) { servertest.Main(m) }
 
@@ -94,10 +95,13 @@ type suite struct {
 
 func (s suite) runAll(t *testing.T, parallel, serial []string) {
 	s.run(t, 1, *lanes, parallel)
-	s.run(t, min(serialJVMs, *lanes), 1, serial)
+	isConnect := func(class string) bool { return strings.HasPrefix(class, "org.apache.kafka.connect.") }
+	isOther := func(class string) bool { return !isConnect(class) }
+	s.run(t, min(serialJVMs, *lanes), 1, slices.DeleteFunc(slices.Clone(serial), isConnect))
+	s.run(t, min(connectJVMs, *lanes), 1, slices.DeleteFunc(slices.Clone(serial), isOther))
 }
 
-// run runs classes on several JVMs, which share the methods among them.
+// run runs classes on several JVMs, which share the work among them.
 func (s suite) run(t *testing.T, jvms, lanes int, classes []string) {
 	if len(classes) == 0 || time.Now().After(s.deadline) {
 		return
@@ -135,7 +139,7 @@ func (s suite) jvm(t *testing.T, lanes int, classes []string) *exec.Cmd {
 	return cmd
 }
 
-// unfinished lists the logs of methods that have no result.
+// unfinished lists the logs of methods and classes that have no result.
 func unfinished(dir string) []string {
 	logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
 	return slices.DeleteFunc(logs, func(log string) bool {

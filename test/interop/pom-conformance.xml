@@ -102,6 +102,18 @@
       <version>4.4.0</version>
       <classifier>test-fixtures</classifier>
     </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-runtime</artifactId>
+      <version>4.4.0</version>
+      <classifier>test</classifier>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-runtime</artifactId>
+      <version>4.4.0</version>
+      <classifier>test-fixtures</classifier>
+    </dependency>
     <!-- SASL tests link against these, also without a KDC. -->
     <dependency>
       <groupId>org.apache.directory.api</groupId>

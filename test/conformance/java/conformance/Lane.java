@@ -30,6 +30,9 @@ public final class Lane {
     volatile Sentences sentences; // null unless the method is listed
     /** When the running case started, or 0. */
     volatile long startedMillis;
+    volatile long caseTimeoutMillis;
+    /** Whether a node has run during the case. */
+    volatile boolean usedNodes;
 
     public static Lane current() {
         Lane lane = CURRENT.get();

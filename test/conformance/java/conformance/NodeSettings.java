@@ -59,6 +59,10 @@ final class NodeSettings {
         assignPorts(p);
         replaceStores(p);
         replacePrincipalBuilder(p, testName);
+        // The cluster of Streams' tests, which run as whole classes, has this plugin by default.
+        if (!testName.contains("#") && !testName.contains("TopologyDescription")) {
+            p.remove("group.streams.topology.description.plugin.class");
+        }
         for (String key : p.stringPropertyNames()) {
             if (key.matches(".*(class|class.name|assignors|providers)") && p.getProperty(key).matches(".*(Test|Mock|Dummy|\\$|InMemory|Failing).*")) {
                 throw Lane.notApplicable("plugin " + key);

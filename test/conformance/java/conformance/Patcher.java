@@ -43,6 +43,7 @@ public final class Patcher {
         patcher.dropChecksOfTheJvm();
         patcher.exitPerLane();
         patcher.reuseKeys();
+        patcher.skipPluginScan();
         patcher.avoidEphemeralPorts();
         patcher.awaitCordonReport();
         patcher.awaitTopicDeletion();
@@ -111,6 +112,12 @@ public final class Patcher {
 
     private void reuseKeys() throws NotFoundException, CannotCompileException {
         edit("org.apache.kafka.test.TestSslUtils", "generateKeyPair").insertBefore("if ($1.equals(\"RSA\")) return conformance.Keys.next();");
+    }
+
+    /** Each Connect worker would scan every jar for plugins, which all have a service manifest too. */
+    private void skipPluginScan() throws NotFoundException, CannotCompileException {
+        edit("org.apache.kafka.connect.runtime.WorkerConfig", "pluginDiscovery")
+            .setBody("return org.apache.kafka.connect.runtime.isolation.PluginDiscoveryMode.SERVICE_LOAD;");
     }
 
     /** A reserved port is released for the node, and an ephemeral one could go to a client meanwhile. */

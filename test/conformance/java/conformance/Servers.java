@@ -28,6 +28,7 @@ public final class Servers {
 
     public static Object call(Object server, String method, Object[] args, Class<?> returnType) throws Throwable {
         OttlaNode node = nodeOf(server);
+        node.lane.usedNodes = true;
         switch (method) {
             case "startup":
                 node.start(server instanceof BrokerServer);
@@ -61,7 +62,9 @@ public final class Servers {
 
     private static void shutDown(OttlaNode node) throws IOException, InterruptedException {
         boolean testIsOver = Thread.currentThread().getName().startsWith("kafka-cluster-test-kit");
-        if (!testIsOver && node.settings.broker && node.settings.controller) {
+        // Connect's tests stop all brokers at once, and then need no controller.
+        boolean stopsAllBrokers = StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getMethodName().equals("stopOnlyBrokers")));
+        if (!testIsOver && !stopsAllBrokers && node.settings.broker && node.settings.controller) {
             throw Lane.notApplicable("shutdown of half a combined node");
         }
         node.stop(testIsOver);
@@ -100,8 +103,12 @@ public final class Servers {
         }
     }
 
-    /** Kills what a case has left running, and reports whether it had any node. */
-    static boolean killAll(Lane lane) {
+    static boolean anyAlive(Lane lane) {
+        return nodes(lane).stream().anyMatch(OttlaNode::alive);
+    }
+
+    /** Kills what the tests have left running. */
+    static void killAll(Lane lane) {
         List<OttlaNode> nodes = nodes(lane);
         synchronized (NODES) {
             NODES.values().removeAll(nodes);
@@ -113,6 +120,5 @@ public final class Servers {
                 e.printStackTrace();
             }
         }
-        return !nodes.isEmpty();
     }
 }
