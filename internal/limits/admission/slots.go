@@ -10,10 +10,15 @@ const (
 
 // Slots bounds how many handlers of one API run at once, and serves the others in their order of arrival. It is for
 // responses whose size is unknown until they are built. Nil Slots, and connections without an Account, have no bound.
-type Slots struct{ turns turns }
+type Slots struct {
+	// Requests that take one slot have their own, so that they do not wait behind the others.
+	small, large turns
+}
 
 // NewSlots returns Slots that are all free. The last request that enters may take more than are left.
-func NewSlots() *Slots { return &Slots{turns{limit: handlerSlots - 1}} }
+func NewSlots() *Slots {
+	return &Slots{small: turns{limit: handlerSlots - 1}, large: turns{limit: handlerSlots - 1}}
+}
 
 // Enter blocks a connection's reader until its request has its slots, which the end of the Turn frees. It returns false if
 // the connection closed first.
@@ -21,7 +26,11 @@ func (s *Slots) Enter(a *Account, elements int) (_ *Turn, isOpen bool) {
 	if s == nil || a == nil {
 		return nil, true
 	}
-	t := s.turns.join(int64(1 + elements/slotElements))
+	q := &s.small
+	if elements >= slotElements {
+		q = &s.large
+	}
+	t := q.join(int64(1 + elements/slotElements))
 	select {
 	case <-t.granted:
 		return t, true

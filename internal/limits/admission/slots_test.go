@@ -64,3 +64,22 @@ func TestALargeListingTakesSeveralSlots(t *testing.T) {
 		})
 	}
 }
+
+func TestASmallListingDoesNotWaitBehindLargeOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, slots := turnGate(), NewSlots()
+		entered := make(chan int, 3)
+		for _, elements := range []int{5000, 5000, 1} {
+			r := newReader(g)
+			defer r.Abort(nil)
+			go func() {
+				slots.Enter(r.Account, elements)
+				entered <- elements
+			}()
+			synctest.Wait()
+		}
+		if len(entered) != 2 || <-entered+<-entered != 5001 {
+			t.Error("the first large request and the small one should run, and no other")
+		}
+	})
+}
