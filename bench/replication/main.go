@@ -21,15 +21,13 @@
 // step without a figure. A step that runs several times, by -rounds or because it is named again, gives
 // a median and a range. Topics stay until the end of a run, so name partitions, wide or replicas last.
 //
-//	go run ./bench/replication -only ottla -seconds 4 -steps floor,calls    # one minute, without Kafka
+//	go run ./bench/replication -only ottla -seconds 4 -steps keyed,calls    # one minute, without Kafka
 //
 // The steps measure:
 //
 //   - keyed: That load at 2,000, 300 and 100 records/s.
-//   - floor: That load at 300 and 2,000 records/s. Right before Ottla's turn, three bare relays of
-//     package floor take as many records.
-//   - calls: System calls per record of that load and of the relays, and the allocations of Ottla's
-//     brokers. It needs root and a mounted tracefs.
+//   - calls: System calls per record of that load, and the allocations of Ottla's brokers. It needs
+//     root and a mounted tracefs.
 //   - written: The brokers' RSS without traffic, and after ten records to each of -idle partitions.
 //   - ceiling: The highest rate with a p99 under 100 ms, by doubling and two bisections. Each rate runs
 //     for a quarter of -seconds, at least 3 s. A rate that fails while doubling gets a second try.
@@ -68,11 +66,9 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
-	"github.com/ottla-io/ottla/bench/floor"
 )
 
 func main() {
-	floor.ServeIfAsked()
 	if dir := os.Getenv(bareCopyVariable); dir != "" {
 		if err := serveBareCopy(dir); err != nil {
 			log.Fatal(err)
@@ -88,7 +84,7 @@ func main() {
 	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
 	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic on Kafka before keyed traffic is measured; Ottla gets at most 3")
 	flag.IntVar(&s.rounds, "rounds", 1, "how often the list of steps is run; the output has medians and ranges")
-	flag.StringVar(&s.steps, "steps", "throughput,restart,replace,idle", "what is measured; also: keyed, floor, calls, written, java, fanout, flush, spikes, retention, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
+	flag.StringVar(&s.steps, "steps", "throughput,restart,replace,idle", "what is measured; also: keyed, calls, written, java, fanout, flush, spikes, retention, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
 	flag.BoolVar(&s.tls, "tls", false, "TLS on all listeners; for the steps keyed, fanout and ceiling")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
@@ -125,7 +121,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 		"throughput": c.throughput, "restart": c.restart, "replace": c.replace, "idle": c.idle,
 		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy, "rebalance": c.rebalance,
 		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "spikes": c.spikes, "retention": c.retention,
-		"floor": c.floor, "calls": c.calls, "written": c.written,
+		"calls": c.calls, "written": c.written,
 		"ceiling": c.ceiling(false /* flushed */), "flush-ceiling": c.ceiling(true /* flushed */),
 	}
 	defer out.Turn() // the others finish their last step before this cluster is stopped
