@@ -152,7 +152,7 @@ type flushPlan struct {
 // planFlush lists what must be synced to make everything below offset durable. mu is held.
 func (l *Log) planFlush(offset int64) flushPlan {
 	v := l.views.published
-	plan := flushPlan{l: l, dirChanges: l.flushing.dirChanges, upTo: min(offset, v.end), snapshots: l.producers.unsyncedSnapshots}
+	plan := flushPlan{l: l, dirChanges: l.flushing.dirChanges, upTo: min(offset, v.end), snapshots: slices.Clone(l.producers.unsyncedSnapshots)}
 	if l.flushing.dirChanges != l.flushing.dirChangesSynced {
 		plan.dir = l.dir
 	}
@@ -202,18 +202,24 @@ func (plan flushPlan) run() error {
 
 // finishFlush updates the log's state after the files of plan have been synced. mu is held.
 func (l *Log) finishFlush(plan flushPlan) {
-	// Remove only the first entry of each segment. A segment is listed twice if it was recovered at
-	// the start and then rolled during this flush, and the second entry needs another sync.
-	for _, s := range plan.sealed {
-		if i := slices.Index(l.flushing.unsynced, s); i >= 0 {
-			l.flushing.unsynced = slices.Delete(l.flushing.unsynced, i, i+1)
-		}
-	}
-	l.flushing.dirChangesSynced, l.producers.unsyncedSnapshots = max(l.flushing.dirChangesSynced, plan.dirChanges), nil
+	l.flushing.unsynced = withoutFirstOfEach(l.flushing.unsynced, plan.sealed)
+	l.producers.unsyncedSnapshots = withoutFirstOfEach(l.producers.unsyncedSnapshots, plan.snapshots)
+	l.flushing.dirChangesSynced = max(l.flushing.dirChangesSynced, plan.dirChanges)
 	if plan.upTo > l.flushing.recoveryPoint.Load() {
 		l.flushing.recoveryPoint.Store(plan.upTo)
 	}
 	if plan.link != nil {
 		plan.link.position = max(plan.link.position, plan.activeBytes)
 	}
+}
+
+// withoutFirstOfEach removes one entry for each synced file. A file is listed twice if recovery found it
+// and a roll changed it during the flush, and the second entry needs another sync.
+func withoutFirstOfEach[T comparable](unsynced, synced []T) []T {
+	for _, file := range synced {
+		if i := slices.Index(unsynced, file); i >= 0 {
+			unsynced = slices.Delete(unsynced, i, i+1)
+		}
+	}
+	return unsynced
 }

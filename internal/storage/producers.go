@@ -13,7 +13,7 @@ type producerState struct {
 	snapshots []int64 // offsets of the producer snapshots on disk, ascending
 	// snapshotOffset is the offset of the snapshot that state was last loaded from or written to, or -1.
 	snapshotOffset int64
-	// unsyncedSnapshots are producer snapshots that the previous process may not have synced.
+	// unsyncedSnapshots are those of rolls since the last flush, and those that the previous process may not have synced.
 	unsyncedSnapshots []int64
 	// firstUnstableOffset is the start of the first transaction that is open or whose marker is not
 	// yet below the high watermark. It is math.MaxInt64 if there is none.

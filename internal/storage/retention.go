@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -115,10 +116,10 @@ func (l *Log) removeFirst(v view, n int) error {
 	l.publishRemoval(view{segments: rest, size: v.size, end: v.end})
 	flushed := n
 	// The producer snapshot at base is about to become the only source of the deleted segments'
-	// producer state. If the segment before it is not flushed yet, the snapshot's directory entry
-	// may not be durable, so sync the directory first.
+	// producer state. If the segment before it is not flushed yet, neither are the snapshot and its
+	// directory entry, so sync them first.
 	if len(l.flushing.unsynced) > 0 && l.flushing.unsynced[0].Base < base {
-		if err := l.syncDir(); err != nil {
+		if err := errors.Join(l.syncSnapshot(base), l.syncDir()); err != nil {
 			return err
 		}
 		flushed = max(v.find(l.flushing.unsynced[0].Base), 0)

@@ -112,9 +112,13 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 		return err
 	}
 	l.flushing.unsynced = append(l.flushing.unsynced, old)
-	if err := l.syncBeforeRoll(base); err != nil {
+	if err := l.syncRecoveredEpochs(); err != nil {
 		return err
 	}
+	if err := l.writeUnsyncedSnapshot(base); err != nil {
+		return err
+	}
+	l.producers.unsyncedSnapshots = append(l.producers.unsyncedSnapshots, base)
 	next := segment.New(l.files, l.dir, base, nowMs)
 	l.flushing.dirChanges++
 	if err := next.Create(cfg.SegmentLimits()); err != nil {
@@ -124,8 +128,8 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	l.tail.Drop() // a read ends with its segment, as in Kafka
 	l.publish(v)
 	l.logger.Debug("Rolled segment", "partition", l.tp, "baseOffset", base)
-	// Flush the old segment in the background. The metadata log, the only one with keepIndexes, is
-	// flushed by raft instead.
+	// Flush the old segment and the snapshot in the background. The metadata log, the only one with
+	// keepIndexes, is flushed by raft instead.
 	if !l.keepIndexes {
 		l.env.Go("flush-log", func() {
 			if err := l.flushTo(base); err != nil {
@@ -138,28 +142,28 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	return nil
 }
 
-// syncBeforeRoll writes the producer snapshot at base. The first roll after a recovery also syncs the directory, at the
-// same time, because the previous process may have been killed just after it renamed the epoch file. mu is held.
-func (l *Log) syncBeforeRoll(base int64) error {
+// syncRecoveredEpochs syncs the directory before the first roll after a recovery, because the previous
+// process may have been killed just after it renamed the epoch file. mu is held.
+func (l *Log) syncRecoveredEpochs() error {
 	if !l.loaded.trustsEpochFile || l.flushing.dirChangesSynced > 0 {
-		return l.writeSnapshot(base)
+		return nil
 	}
 	l.loaded.trustsEpochFile = false
-	var errs [2]error
-	l.env.Each("roll", len(errs), len(errs), func(i int) {
-		if i == 0 {
-			errs[i] = l.writeSnapshot(base)
-		} else {
-			errs[i] = l.fsys.SyncDir(l.dir)
-		}
-	})
-	return errors.Join(errs[:]...)
+	return l.fsys.SyncDir(l.dir)
 }
 
-// writeSnapshot writes the current producer state as the snapshot at offset. It syncs the file, but
-// leaves the sync of the directory to the next flush. If a crash loses the file, the state is
-// replayed from the log.
+// writeSnapshot is writeUnsyncedSnapshot with a sync of the file. The sync of the directory is left
+// to the next flush.
 func (l *Log) writeSnapshot(offset int64) error {
+	if err := l.writeUnsyncedSnapshot(offset); err != nil {
+		return err
+	}
+	return l.syncSnapshot(offset)
+}
+
+// writeUnsyncedSnapshot writes the current producer state as the snapshot at offset. If a crash
+// loses or tears the file, the state is replayed from the log.
+func (l *Log) writeUnsyncedSnapshot(offset int64) error {
 	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 	f, err := l.fsys.Open(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -171,9 +175,6 @@ func (l *Log) writeSnapshot(offset int64) error {
 	}
 	if _, err := f.WriteAt(l.producers.state.EncodeSnapshot(), 0); err != nil {
 		return errors.Join(fmt.Errorf("write producer snapshot %s: %w", path, err), f.Close())
-	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(fmt.Errorf("sync producer snapshot %s: %w", path, err), f.Close())
 	}
 	l.producers.snapshotOffset = offset
 	return f.Close()

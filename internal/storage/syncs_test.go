@@ -22,7 +22,7 @@ import (
 )
 
 // syncing names the functions that make data durable, directly or through others.
-var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncBatches", "SyncIndexes", "syncDir", "Complete", "WriteFileAtomic"}
+var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncBatches", "SyncIndexes", "syncDir", "syncSnapshot", "Complete", "WriteFileAtomic"}
 
 // syncSite is a call of one of those functions.
 type syncSite struct {
@@ -205,8 +205,9 @@ var otherSyncs = map[string]string{
 	"loader.repairTail syncDir":              "no history changes a segment after a clean shutdown",
 	"loader.saveCopy syncDir":                "only an operator reads the copy",
 	"Log.RestartAfter syncDir":               "no history is tiered, and an empty segment holds nothing",
-	"Log.removeFirst syncDir":                "TestHistoriesFormerFindings needs it",
-	"Log.syncSnapshot Sync":                  "TestHistoriesFormerFindings needs it",
+	"Log.removeFirst syncDir":                "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
+	"Log.removeFirst syncSnapshot":           "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
+	"Log.syncRecoveredEpochs SyncDir":        "TestARollAfterRecoveryMakesTheEpochsDurable needs it",
 	"loader.removeOrphans syncDir":           "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
 	"Segment.MarkDeleted SyncDir":            "TestCrashWhileSegmentsAreDeleted needs it",
 	"replacement.open SyncDir":               "a copy that is alone after a crash takes the name of the log then",
@@ -221,7 +222,7 @@ var otherSyncs = map[string]string{
 }
 
 // rareSeeds names later seeds for the syncs that none of the first thirty needs. Find one with -seeds.
-var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}, "RemoveCleanShutdown SyncDir": {41}}
+var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}, "RemoveCleanShutdown SyncDir": {35}, "Log.removeLast syncDir": {31}}
 
 // breaks returns the failure that some seed produces without the sync.
 func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) {

@@ -1,0 +1,85 @@
+package storage_test
+
+import (
+	"errors"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+)
+
+// A write that rolls many partitions would otherwise wait for one fsync after the other.
+func TestARollLeavesItsFsyncsToTheFlush(t *testing.T) {
+	r := &recoveredLog{node: sim.NewWorld(1, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
+	if err := r.node.FS().MkdirAll("/t-0", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	syncs := 0
+	r.open(t, wrappedEnv{r.node, siteFS{r.node.FS(), func() bool {
+		syncs++
+		return false
+	}}})
+	if err := errors.Join(r.append(0, 0), r.append(1, 0), r.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	syncs = 0
+	if err := r.append(2, 0); err != nil || len(r.Segments()) != 2 || syncs > 0 {
+		t.Errorf("the append leaves %d segments after %d fsyncs: %v", len(r.Segments()), syncs, err)
+	}
+}
+
+// Retention deletes the only record of a producer, and the power fails during or after that.
+func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	builder := record.NewBuilder(0, record.None)
+	builder.SetProducer(7, 0, 0)
+	builder.Append(1_700_000_000_000, nil, []byte("v"))
+	batch, err := builder.Build()
+	check(err)
+	options := storage.LogOptions{Dir: "/t-0", Config: storage.LogConfig{
+		SegmentBytes: len(batch), SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, MaxMessageBytes: len(batch),
+		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
+		ProducerExpiry: math.MaxInt64,
+	}}
+	for seed := range uint64(1600) {
+		isKilled, isFlushed := seed&1 != 0, seed&2 != 0 // between the roll and the deletion
+		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
+		check(errors.Join(node.FS().MkdirAll("/t-0", 0o755), node.FS().SyncDir("/")))
+		l, err := storage.OpenLog(node, options)
+		check(err)
+		_, err = l.AppendAsLeader(batch, 1, storage.AppendOptions{ProduceVersion: 9})
+		check(errors.Join(err, l.Flush()))
+		_, err = l.AppendAsLeader(someBatch(t, []byte("v")), 1, storage.AppendOptions{ProduceVersion: 9})
+		check(err)
+		if isKilled {
+			node.Kill()
+			node = node.Restart()
+			l, err = storage.OpenLog(node, options)
+			check(err)
+		}
+		if isFlushed {
+			check(l.Flush())
+		}
+		l.SetHighWatermark(2)
+		check(l.AdvanceStart(1))
+		node.CrashAfter(int(seed >> 2 % 20))
+		if err := l.DeleteOldSegments(0); node.Alive() && (err != nil || len(l.Segments()) != 1) {
+			t.Fatalf("the deletion leaves %d segments: %v", len(l.Segments()), err)
+		}
+		node.CrashAfter(0)
+		node.Crash()
+		l, err = storage.OpenLog(node.Restart(), options)
+		check(err)
+		if n := len(l.Producers()); n != 1 {
+			t.Fatalf("seed %d, killed %t, flushed %t: the log knows %d producers", seed, isKilled, isFlushed, n)
+		}
+	}
+}
