@@ -247,6 +247,7 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	// minOne allows one batch above the byte limits, until some part has returned records.
 	remainingBytes, minOne := f.MaxBytes, true
 	bytes, anyReadable := 0, f.idleParts > 0
+	var local *topic // of the last part, which is often that of the next
 	for i := range f.Parts {
 		if f.kind == pushOnly && f.push.load.IsFull() {
 			var ok bool
@@ -275,7 +276,10 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 			part.confirmedOffset, part.sentOffset = part.Offset, part.Offset
 		case confirmOnly:
 		}
-		err := f.readPart(part, maxBytes, minOne || mayExceed, firstRead, r)
+		if local == nil || local.name != part.Topic {
+			local = f.m.topic(part.Topic)
+		}
+		err := f.readPart(local, part, maxBytes, minOne || mayExceed, firstRead, r)
 		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
 			r.Err = kerr.Code(err) // keep the offsets: a Kafka follower needs the log start offset
 		} else if err != nil {
@@ -300,9 +304,10 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 
 // readPart reads one part. It looks the partition up again on each read, because the topic may have
 // been deleted and recreated while the fetch waited.
-func (f *Fetch) readPart(part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) (err error) {
-	if part.partition, err = f.m.Partition(TopicPartition{Topic: part.Topic, Partition: part.Index}); err != nil {
-		return err
+func (f *Fetch) readPart(local *topic, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
+	part.partition = local.partition(part.Index)
+	if part.partition == nil {
+		return f.m.notHostedError(part.Topic, part.Index)
 	}
 	return part.partition.fetch(f, part, maxBytes, minOne, firstRead, r)
 }
