@@ -52,7 +52,9 @@ func Kafka(dir, libs string) *Kind {
 	quiet := filepath.Join(dir, "log4j2.yaml")
 	_ = os.WriteFile(quiet, []byte("Configuration:\n  Loggers:\n    Root:\n      level: ERROR\n"), 0o644)
 	java := func(heap ...string) []string {
-		return slices.Concat([]string{"java"}, heap, []string{"-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-Dlog4j2.configurationFile=" + quiet, "-cp", libs + "/*"})
+		// A login makes Kafka look up an address's name, and a simulated network has no name server.
+		const noNameServer = "-Djdk.net.hosts.file=/etc/hosts"
+		return slices.Concat([]string{"java"}, heap, []string{"-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", noNameServer, "-Dlog4j2.configurationFile=" + quiet, "-cp", libs + "/*"})
 	}
 	return &Kind{
 		Name: "Kafka",
