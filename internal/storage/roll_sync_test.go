@@ -49,11 +49,21 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
 		ProducerExpiry: math.MaxInt64,
 	}}
-	for seed := range uint64(1600) {
+	for seed := range uint64(800) {
 		isKilled, isFlushed := seed&1 != 0, seed&2 != 0 // between the roll and the deletion
 		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
 		check(errors.Join(node.FS().MkdirAll("/t-0", 0o755), node.FS().SyncDir("/")))
-		l, err := storage.OpenLog(node, options)
+		syncsUntilCut := -1
+		open := func() (*storage.Log, error) {
+			return storage.OpenLog(wrappedEnv{node, siteFS{node.FS(), func() bool {
+				if syncsUntilCut == 0 {
+					node.Crash()
+				}
+				syncsUntilCut--
+				return false
+			}}}, options)
+		}
+		l, err := open()
 		check(err)
 		_, err = l.AppendAsLeader(batch, 1, storage.AppendOptions{ProduceVersion: 9})
 		check(errors.Join(err, l.Flush()))
@@ -62,7 +72,7 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		if isKilled {
 			node.Kill()
 			node = node.Restart()
-			l, err = storage.OpenLog(node, options)
+			l, err = open()
 			check(err)
 		}
 		if isFlushed {
@@ -70,11 +80,10 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		}
 		l.SetHighWatermark(2)
 		check(l.AdvanceStart(1))
-		node.CrashAfter(int(seed >> 2 % 20))
+		syncsUntilCut = int(seed >> 2 % 5)
 		if err := l.DeleteOldSegments(0); node.Alive() && (err != nil || len(l.Segments()) != 1) {
 			t.Fatalf("the deletion leaves %d segments: %v", len(l.Segments()), err)
 		}
-		node.CrashAfter(0)
 		node.Crash()
 		l, err = storage.OpenLog(node.Restart(), options)
 		check(err)
