@@ -140,10 +140,8 @@ type flushPlan struct {
 	active     *segment.Segment // nil if it needs no sync
 	dirChanges uint64           // the value of flushState.dirChanges that this flush makes durable
 	dir        string           // empty if the directory needs no sync
-	// snapshots lists the producer snapshots to sync, by offset. It is a copy of
-	// producerState.unsyncedSnapshots.
-	snapshots []int64
-	upTo      int64 // the recovery point after this flush
+	snapshots  []int64          // the offsets of the producer snapshots to sync
+	upTo       int64            // the recovery point after this flush
 	// link is set if the flush covers the whole of a linked segment, which has activeBytes.
 	link        *journalLink
 	activeBytes int64
@@ -152,7 +150,7 @@ type flushPlan struct {
 // planFlush lists what must be synced to make everything below offset durable. mu is held.
 func (l *Log) planFlush(offset int64) flushPlan {
 	v := l.views.published
-	plan := flushPlan{l: l, dirChanges: l.flushing.dirChanges, upTo: min(offset, v.end), snapshots: slices.Clone(l.producers.unsyncedSnapshots)}
+	plan := flushPlan{l: l, dirChanges: l.flushing.dirChanges, upTo: min(offset, v.end), snapshots: l.unsyncedSnapshotsUpTo(offset)}
 	if l.flushing.dirChanges != l.flushing.dirChangesSynced {
 		plan.dir = l.dir
 	}
@@ -177,25 +175,41 @@ func (plan flushPlan) run() error {
 		began := l.env.Monotonic()
 		defer func() { l.host.flushTimes.Observe(l.env.Monotonic() - began) }()
 	}
+	if err := plan.syncFiles(); err != nil {
+		return err
+	}
+	if plan.dir != "" {
+		if err := plan.l.fsys.SyncDir(plan.dir); err != nil {
+			return fmt.Errorf("sync directory %s: %w", plan.dir, err)
+		}
+	}
+	return nil
+}
+
+// syncFiles syncs the snapshots beside the segments, so that they add no time to a backlog of rolls.
+func (plan flushPlan) syncFiles() error {
+	if len(plan.snapshots) == 0 {
+		return plan.syncSegments()
+	}
+	var errs [2]error
+	plan.l.env.Each("flush", len(errs), len(errs), func(i int) {
+		if i == 0 {
+			errs[i] = plan.syncSegments()
+		} else {
+			errs[i] = plan.l.syncSnapshots(plan.snapshots)
+		}
+	})
+	return errors.Join(errs[:]...)
+}
+
+func (plan flushPlan) syncSegments() error {
 	for _, s := range plan.sealed {
 		if err := s.Sync(); err != nil {
 			return err
 		}
 	}
 	if plan.active != nil {
-		if err := plan.active.SyncRecords(); err != nil {
-			return err
-		}
-	}
-	for _, o := range plan.snapshots {
-		if err := plan.l.syncSnapshot(o); err != nil {
-			return err
-		}
-	}
-	if plan.dir != "" {
-		if err := plan.l.fsys.SyncDir(plan.dir); err != nil {
-			return fmt.Errorf("sync directory %s: %w", plan.dir, err)
-		}
+		return plan.active.SyncRecords()
 	}
 	return nil
 }

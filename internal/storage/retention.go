@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -114,12 +113,15 @@ func (l *Log) removeFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
 	base := rest[0].Base
 	l.publishRemoval(view{segments: rest, size: v.size, end: v.end})
-	flushed := n
 	// The producer snapshot at base is about to become the only source of the deleted segments'
-	// producer state. If the segment before it is not flushed yet, neither are the snapshot and its
-	// directory entry, so sync them first.
+	// producer state. So is an earlier one, if a crash interrupts the deletion.
+	if err := l.syncSnapshots(l.unsyncedSnapshotsUpTo(base)); err != nil {
+		return err
+	}
+	flushed := n
+	// If the segment before base is not flushed yet, the snapshots' directory entries may not be durable.
 	if len(l.flushing.unsynced) > 0 && l.flushing.unsynced[0].Base < base {
-		if err := errors.Join(l.syncSnapshot(base), l.syncDir()); err != nil {
+		if err := l.syncDir(); err != nil {
 			return err
 		}
 		flushed = max(v.find(l.flushing.unsynced[0].Base), 0)

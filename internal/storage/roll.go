@@ -180,6 +180,20 @@ func (l *Log) writeUnsyncedSnapshot(offset int64) error {
 	return f.Close()
 }
 
+// unsyncedSnapshotsUpTo returns a new list. mu is held.
+func (l *Log) unsyncedSnapshotsUpTo(offset int64) []int64 {
+	return slices.DeleteFunc(slices.Clone(l.producers.unsyncedSnapshots), func(o int64) bool { return o > offset })
+}
+
+func (l *Log) syncSnapshots(offsets []int64) error {
+	for _, offset := range offsets {
+		if err := l.syncSnapshot(offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // syncSnapshot fsyncs a producer snapshot, if it still exists.
 func (l *Log) syncSnapshot(offset int64) error {
 	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))

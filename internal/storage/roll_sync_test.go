@@ -31,7 +31,7 @@ func TestARollLeavesItsFsyncsToTheFlush(t *testing.T) {
 	}
 }
 
-// Retention deletes the only record of a producer, and the power fails during or after that.
+// Retention deletes two segments, the first with the only record of a producer, and the power fails during or after that.
 func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
@@ -49,8 +49,8 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
 		ProducerExpiry: math.MaxInt64,
 	}}
-	for seed := range uint64(800) {
-		isKilled, isFlushed := seed&1 != 0, seed&2 != 0 // between the roll and the deletion
+	for seed := range uint64(1200) {
+		isKilled, isFlushed := seed&1 != 0, seed&2 != 0 // between the rolls and the deletion
 		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
 		check(errors.Join(node.FS().MkdirAll("/t-0", 0o755), node.FS().SyncDir("/")))
 		syncsUntilCut := -1
@@ -67,8 +67,10 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		check(err)
 		_, err = l.AppendAsLeader(batch, 1, storage.AppendOptions{ProduceVersion: 9})
 		check(errors.Join(err, l.Flush()))
-		_, err = l.AppendAsLeader(someBatch(t, []byte("v")), 1, storage.AppendOptions{ProduceVersion: 9})
-		check(err)
+		for range 2 {
+			_, err = l.AppendAsLeader(someBatch(t, []byte("v")), 1, storage.AppendOptions{ProduceVersion: 9})
+			check(err)
+		}
 		if isKilled {
 			node.Kill()
 			node = node.Restart()
@@ -78,9 +80,9 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		if isFlushed {
 			check(l.Flush())
 		}
-		l.SetHighWatermark(2)
-		check(l.AdvanceStart(1))
-		syncsUntilCut = int(seed >> 2 % 5)
+		l.SetHighWatermark(3)
+		check(l.AdvanceStart(2))
+		syncsUntilCut = int(seed >> 2 % 6)
 		if err := l.DeleteOldSegments(0); node.Alive() && (err != nil || len(l.Segments()) != 1) {
 			t.Fatalf("the deletion leaves %d segments: %v", len(l.Segments()), err)
 		}

@@ -22,7 +22,7 @@ import (
 )
 
 // syncing names the functions that make data durable, directly or through others.
-var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncBatches", "SyncIndexes", "syncDir", "syncSnapshot", "Complete", "WriteFileAtomic"}
+var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncBatches", "SyncIndexes", "syncDir", "syncSnapshot", "syncSnapshots", "Complete", "WriteFileAtomic"}
 
 // syncSite is a call of one of those functions.
 type syncSite struct {
@@ -206,7 +206,7 @@ var otherSyncs = map[string]string{
 	"loader.saveCopy syncDir":                "only an operator reads the copy",
 	"Log.RestartAfter syncDir":               "no history is tiered, and an empty segment holds nothing",
 	"Log.removeFirst syncDir":                "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
-	"Log.removeFirst syncSnapshot":           "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
+	"Log.removeFirst syncSnapshots":          "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
 	"Log.syncRecoveredEpochs SyncDir":        "TestARollAfterRecoveryMakesTheEpochsDurable needs it",
 	"loader.removeOrphans syncDir":           "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
 	"Segment.MarkDeleted SyncDir":            "TestCrashWhileSegmentsAreDeleted needs it",
