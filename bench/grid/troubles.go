@@ -186,8 +186,10 @@ func crash(ctx context.Context, c *cluster) error {
 		return err
 	}
 	leads := func(p partition) bool { return p.Leader == leader }
-	if err := await(ctx, broker, "the leader", leads, "__transaction_state"); err != nil {
-		return err
+	if !c.build.isKafka() { // which elects nobody before the follower has returned too
+		if err := await(ctx, broker, "the leader", leads, "__transaction_state"); err != nil {
+			return err
+		}
 	}
 	return errors.Join(c.Start(), c.restoreLeaders(ctx))
 }
