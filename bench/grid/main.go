@@ -22,7 +22,7 @@
 //
 // Only one cluster runs at a time, because a trouble would reach the other. Its files are in memory, and
 // an fsync takes 1 ms. A time is the client's, so it includes the client's share of the cores. The tools
-// are Ottla's, also beside Kafka, and so are the nodes that serve no operation. Kafka's nodes are cold
+// are Ottla's, also beside Kafka, and so are the archive broker and the idle nodes. Kafka's nodes are cold
 // again in the rows crash and upgrade.
 //
 // # A flag

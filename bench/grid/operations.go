@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/bench/clients"
 )
 
-// operation is something that people do every day. It uses only the leader and the follower.
+// operation is something that people do every day. It uses no node that a trouble takes away.
 type operation struct {
 	name, about string
 	phase       phase
@@ -42,6 +42,7 @@ var operations = []operation{
 	{"tail", "a write, until a waiting consumer has it", during, tail},
 	{"read-back", "1 MB of cached records, from a segment that is being written", during, readBack},
 	{"transaction", "a transaction, until a read_committed consumer has its record", during, transaction},
+	{"wide-transaction", "the same on ten partitions of the archive broker", during, wideTransaction},
 	{"classic-group", "a new member joins, reads, commits and leaves", during, member("classic")},
 	{"consumer-group", "the same with the consumer protocol", during, member("consumer", kgo.ServerSideBalancer())},
 	{"lookup", "all offsets of a group", during, lookup},
@@ -58,7 +59,8 @@ var operations = []operation{
 	{"list-groups", "ottla consumer-groups --list", during, listing("listed", "consumer-groups", "--list")},
 	{"replica", "ten partitions of 500 kB get a second replica, and lose it again", during, newReplica("plain", nil)},
 	{"compacted-replica", "the same with a compacted topic", during, newReplica("compacted", compacted)},
-	{"create", "a new topic, until its first write", during, create},
+	{"create", "a new topic, until its first write", during, create(1)},
+	{"wide-create", "the same with ten partitions", during, create(10)},
 	{"restart", "the follower shuts down and starts, until it is in sync", duringCold, restart},
 	{"recovery", "from the trouble's end until all replicas are in sync, and a change succeeds", afterwards, recovery},
 	{"findings", "what ottla health finds a few seconds later", remains, findings},
@@ -146,19 +148,42 @@ func readBack(ctx context.Context, c *cluster) (attempt, error) {
 }
 
 func transaction(ctx context.Context, c *cluster) (attempt, error) {
-	const topic = "transaction"
-	errTopic := c.create(ctx, beside.Topic{Name: topic})
-	producer, errProducer := c.client(kgo.TransactionalID(topic))
-	consumer, errConsumer := c.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	topic := beside.Topic{Name: "transaction", Partitions: 1}
+	errTopic := c.create(ctx, topic)
+	a, err := c.transactionOn(topic)
+	return a, errors.Join(errTopic, err)
+}
+
+// wideTransaction makes the markers cross the network. On the follower, its leaderships would slow the restart.
+func wideTransaction(ctx context.Context, c *cluster) (attempt, error) {
+	topic := beside.Topic{Name: "wide", Partitions: 10, On: [][]int32{{archive}}}
+	errTopic := topic.Create(ctx, c.admin)
+	a, err := c.transactionOn(topic)
+	return a, errors.Join(errTopic, err)
+}
+
+// transactionOn returns an attempt that writes to all partitions in one request, commits, and reads the last.
+func (c *cluster) transactionOn(topic beside.Topic) (attempt, error) {
+	partitions := int32(topic.Partitions)
+	producer, errProducer := c.client(kgo.TransactionalID(topic.Name), kgo.ManualFlushing())
+	last := map[string]map[int32]kgo.Offset{topic.Name: {partitions - 1: kgo.NewOffset().AtStart()}}
+	consumer, errConsumer := c.client(kgo.ConsumePartitions(last), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	return thenRead(func(ctx context.Context) error {
 		if err := producer.BeginTransaction(); err != nil {
 			return err
 		}
-		if err := produceOne(ctx, producer, &kgo.Record{Topic: topic}); err != nil {
+		writes := kgo.AbortingFirstErrPromise(producer)
+		for p := range partitions {
+			producer.Produce(ctx, &kgo.Record{Topic: topic.Name, Partition: p}, writes.Promise())
+		}
+		if err := producer.Flush(ctx); err != nil {
+			return err
+		}
+		if err := writes.Err(); err != nil {
 			return err
 		}
 		return producer.EndTransaction(ctx, kgo.TryCommit)
-	}, consumer), errors.Join(errTopic, errProducer, errConsumer)
+	}, consumer), errors.Join(errProducer, errConsumer)
 }
 
 func member(name string, options ...kgo.Opt) func(context.Context, *cluster) (attempt, error) {
@@ -224,20 +249,25 @@ func library(name clients.Library, step string) func(context.Context, *cluster) 
 	}
 }
 
-func create(_ context.Context, c *cluster) (attempt, error) {
-	count := 0
-	return func(ctx context.Context) error {
-		count++
-		name := fmt.Sprint("new-", count)
-		req := &kmsg.CreateTopicsRequest{TimeoutMillis: requestTimeoutMs, Topics: []kmsg.CreateTopicsRequestTopic{{
-			Topic: name, NumPartitions: -1, ReplicationFactor: -1,
-			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicated}},
-		}}}
-		if _, err := ask(ctx, c.admin, req, func(r *kmsg.CreateTopicsResponse) int16 { return r.Topics[0].ErrorCode }); err != nil {
-			return err
-		}
-		return produce(ctx, c.admin, name, 1, beside.RecordBatch(1, recordBytes))
-	}, nil
+func create(partitions int) func(context.Context, *cluster) (attempt, error) {
+	assignment := make([]kmsg.CreateTopicsRequestTopicReplicaAssignment, partitions)
+	for p := range assignment {
+		assignment[p] = kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: replicated}
+	}
+	return func(_ context.Context, c *cluster) (attempt, error) {
+		count := 0
+		return func(ctx context.Context) error {
+			count++
+			name := fmt.Sprint("new-", partitions, "-", count)
+			req := &kmsg.CreateTopicsRequest{TimeoutMillis: requestTimeoutMs, Topics: []kmsg.CreateTopicsRequestTopic{{
+				Topic: name, NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: assignment,
+			}}}
+			if _, err := ask(ctx, c.admin, req, func(r *kmsg.CreateTopicsResponse) int16 { return r.Topics[0].ErrorCode }); err != nil {
+				return err
+			}
+			return produce(ctx, c.admin, name, partitions, beside.RecordBatch(1, recordBytes))
+		}, nil
+	}
 }
 
 func newReplica(name string, settings map[string]string) func(context.Context, *cluster) (attempt, error) {
