@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -42,7 +43,8 @@ func (l *Log) prepareCleanClose() error {
 		return l.health.failure
 	}
 	v := l.views.published
-	if l.producers.snapshotOffset != v.end {
+	// Local retention may have rolled the log since the flush.
+	if l.producers.snapshotOffset != v.end || slices.Contains(l.producers.unsyncedSnapshots, v.end) {
 		if err := l.writeSnapshot(v.end); err != nil {
 			return err
 		}

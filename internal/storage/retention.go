@@ -115,9 +115,11 @@ func (l *Log) removeFirst(v view, n int) error {
 	l.publishRemoval(view{segments: rest, size: v.size, end: v.end})
 	// The producer snapshot at base is about to become the only source of the deleted segments'
 	// producer state. So is an earlier one, if a crash interrupts the deletion.
-	if err := l.syncSnapshots(l.unsyncedSnapshotsUpTo(base)); err != nil {
+	snapshots := l.unsyncedSnapshotsUpTo(base)
+	if err := l.syncSnapshots(snapshots); err != nil {
 		return err
 	}
+	l.producers.unsyncedSnapshots = withoutFirstOfEach(l.producers.unsyncedSnapshots, snapshots)
 	flushed := n
 	// If the segment before base is not flushed yet, the snapshots' directory entries may not be durable.
 	if len(l.flushing.unsynced) > 0 && l.flushing.unsynced[0].Base < base {

@@ -94,3 +94,55 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 		}
 	}
 }
+
+// Appends wait for these fsyncs, so each step of a long deletion must not repeat those of the earlier steps.
+func TestRetentionSyncsEachSnapshotOnce(t *testing.T) {
+	const rolls = 80
+	r := &recoveredLog{node: sim.NewWorld(1, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
+	if err := r.node.FS().MkdirAll("/t-0", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	syncs := 0
+	r.open(t, wrappedEnv{r.node, siteFS{r.node.FS(), func() bool {
+		syncs++
+		return false
+	}}})
+	for offset := range int64(2*rolls + 1) {
+		if err := r.append(offset, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.SetHighWatermark(2*rolls + 1)
+	syncs = 0
+	err := errors.Join(r.AdvanceStart(2*rolls), r.DeleteOldSegments(0))
+	if err != nil || len(r.Segments()) != 1 || syncs > rolls+rolls/2 {
+		t.Errorf("the deletion leaves %d segments after %d fsyncs: %v", len(r.Segments()), syncs, err)
+	}
+}
+
+// Local retention can roll a tiered log while it closes, and the next start trusts the snapshot of that roll.
+func TestACleanCloseSyncsTheSnapshotOfALateRoll(t *testing.T) {
+	for seed := range uint64(20) {
+		r := &recoveredLog{node: sim.NewWorld(seed, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
+		if err := errors.Join(r.node.FS().MkdirAll("/t-0", 0o755), r.node.FS().SyncDir("/")); err != nil {
+			t.Fatal(err)
+		}
+		rollsAtNextSync := false
+		var errRoll error
+		r.open(t, wrappedEnv{r.node, siteFS{r.node.FS(), func() bool {
+			if rollsAtNextSync {
+				rollsAtNextSync = false
+				errRoll = r.RollAt(1)
+			}
+			return false
+		}}})
+		errAppend := r.append(0, 0)
+		rollsAtNextSync = true
+		errClose := r.Close()
+		r.node.Crash()
+		snapshot, errStat := r.node.Restart().FS().Stat("/t-0/00000000000000000001.snapshot")
+		if err := errors.Join(errAppend, errRoll, errClose, errStat); err != nil || snapshot.Size() == 0 {
+			t.Fatalf("seed %d: the power cut has torn the snapshot: %v", seed, err)
+		}
+	}
+}

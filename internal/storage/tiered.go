@@ -296,7 +296,7 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 	}
 	pastRetention := l.breachesLocalRetention(v, cfg.Tier, nowMs)
 	if len(v.segments) == 1 {
-		if pastRetention && size > 0 { // roll, because the active segment cannot be uploaded
+		if pastRetention && size > 0 && !l.health.closedCleanly { // roll, because the active segment cannot be uploaded
 			err = l.failOnError(l.roll(v.end, nowMs, cfg))
 		}
 		return false, err
