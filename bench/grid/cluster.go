@@ -215,7 +215,7 @@ func (c *cluster) writeCredentials() error {
 }
 
 // createShared creates the user, the coordinators' topics and the archive. They exist whichever operations
-// run, so that the repetition of one cell finds the same cluster.
+// run, so that the repetition of one cell finds a cluster of about the same size.
 func (c *cluster) createShared(ctx context.Context) error {
 	client, err := c.client()
 	if err != nil {

@@ -88,3 +88,15 @@ func TestGroupInAgreesWithJava(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningsIn(t *testing.T) {
+	const log = `{"level":"INFO","msg":"Fenced broker","reason":"clean shutdown"}
+{"level":"INFO","msg":"Fenced broker","reason":"session expired"}
+{"level":"INFO","msg":"Started"}
+{"level":"WARN","msg":"Oh"}
+panic: runtime error: invalid memory address
+`
+	if got, want := warningsIn(log), []string{"Fenced broker", "Oh", "panic"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

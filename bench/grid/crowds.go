@@ -119,12 +119,17 @@ func fetching(requestOf func(number int) *kmsg.FetchRequest) func() (visit, erro
 				if _, err := (&beside.Conn{Conn: conn}).Skip(request, setUpWithin); err != nil {
 					return err
 				}
+				announceService()
 			}
 		}, nil
 	}
 }
 
-// startLoad runs a load against the leader until the trouble ends.
+// announceService tells startLoad that the leader serves the load.
+var announceService = sync.OnceFunc(func() { fmt.Println() })
+
+// startLoad runs a load against the leader until the trouble ends. It waits for the load's first
+// success, because a build that refused the load would be measured while it is idle.
 func (c *cluster) startLoad(name string, clients, port int) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -133,10 +138,18 @@ func (c *cluster) startLoad(name string, clients, port int) error {
 	cmd := c.command(c.untilTroubleEnds.ctx, self, c.addr(leader, port), strconv.Itoa(clients))
 	cmd.Env = append(os.Environ(), loadVariable+"="+name)
 	cmd.Stderr = os.Stderr
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	c.untilTroubleEnds.atEnd(func() { _ = cmd.Wait() })
+	defer time.AfterFunc(*patience, func() { _ = cmd.Process.Kill() }).Stop()
+	if _, err := output.Read(make([]byte, 1)); err != nil {
+		return fmt.Errorf("the leader has served no client of the load %s within %s", name, *patience)
+	}
 	return nil
 }
 
@@ -156,7 +169,9 @@ func runLoad(name string) {
 				}
 				if err != nil {
 					time.Sleep(100 * time.Millisecond)
+					continue
 				}
+				announceService()
 			}
 		}()
 	}

@@ -16,9 +16,9 @@
 // (operations.go), and runs each once; Kafka runs them for all of -warm-up. The trouble then begins
 // (troubles.go). The cell "onset" has the time for that, which includes the start after a crash.
 // The operations then take turns. Each is attempted again and again for -window, and at least three
-// times unless that takes four windows. An attempt fails by an error that a client would not retry, or
-// after -patience. The first failure ends the cell. Last, the trouble ends, and three cells show what
-// it has left: the time to recover, the findings of health, and the nodes' warnings.
+// times unless that takes four windows. An attempt fails by an error that a client would not retry, by
+// REQUEST_TIMED_OUT, or after -patience. The first failure ends the cell. Last, the trouble ends, and three
+// cells show what it has left: the time to recover, the findings of health, and the nodes' warnings.
 //
 // Only one cluster runs at a time, because a trouble would reach the other. Its files are in memory, and
 // an fsync takes 1 ms. A time is the client's, so it includes the client's share of the cores. The tools
@@ -40,8 +40,9 @@
 // A cell that is worse after the first two trials is repeated on new clusters, in changing order, until
 // it is no longer worse or has had -repeats more trials of each build. Noise must therefore favour one
 // build in all of eight trials to raise a flag. The price is that the grid misses a fault which comes
-// only now and then. accepted.txt lists the flags that are known and have a reason. Any other flag
-// makes the exit code 1.
+// only now and then, or in a cell that the other build happens to fail. A repetition runs only the
+// operations that are worse, so the grid also misses a fault which needs an earlier operation.
+// accepted.txt lists the flags that are known and have a reason. Any other flag makes the exit code 1.
 package main
 
 import (

@@ -118,11 +118,14 @@ func warnings(_ context.Context, c *cluster) (attempt, error) {
 }
 
 // warningsIn returns the messages of a log's warnings and errors, which are constant. An election and a fencing
-// count too, because a trouble must not cause a needless one.
+// count too, because a trouble must not cause a needless one. So does a panic, which may have ended a shutdown.
 func warningsIn(log string) (messages []string) {
 	for line := range strings.Lines(log) {
 		var event struct{ Level, Msg, Reason string }
 		_ = json.Unmarshal([]byte(line), &event) // a line of another form has no level
+		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") {
+			messages = append(messages, "panic")
+		}
 		isFencing := event.Msg == "Fenced broker" && event.Reason != "clean shutdown"
 		isWarning := event.Level == "WARN" || event.Level == "ERROR" || event.Level == "FATAL"
 		if isWarning || isFencing || event.Msg == "Became quorum leader" {

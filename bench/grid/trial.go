@@ -77,7 +77,7 @@ func (c *cluster) begin(t trouble) error {
 
 // warmUp runs each operation once, so that its clients have connected and joined. For Kafka's compiler, it
 // then gives each an equal share of -warm-up. An operation that fails without the trouble is an error, because
-// a failure on both builds would raise no flag. If the trouble is in the cluster's arrangement, it fails its cell.
+// a failure on both builds would raise no flag. If the cluster's arrangement is the whole trouble, it fails its cell.
 func (c *cluster) warmUp(t trouble, ops []operation, attempts []attempt) error {
 	shares := []time.Duration{0}
 	if c.build.isKafka() {
@@ -91,7 +91,7 @@ func (c *cluster) warmUp(t trouble, ops []operation, attempts []attempt) error {
 		for i, o := range ops {
 			for began := time.Now(); o.phase == during; {
 				_, err := c.timeAttempt(attempts[i])
-				if err != nil && t.arrange == nil {
+				if err != nil && (t.arrange == nil || t.begin != nil) {
 					return fmt.Errorf("warm up %s: %s", o.name, brief(err))
 				}
 				if err != nil {

@@ -31,7 +31,7 @@ type trouble struct {
 var troubles = []trouble{
 	{name: "none", about: "an idle cluster"},
 	{name: "busy", about: "500 consumers use up the cores", begin: busyCores, settles: 2 * time.Second},
-	{name: "small", about: "the leader has 768 MiB and one core", arrange: smallNode},
+	{name: "small", about: "the leader has one core, and a GOMEMLIMIT of 768 MiB or a heap of 576", arrange: smallNode},
 	{name: "slow-fsync", about: "an fsync takes 40 ms", begin: slowFsyncs},
 	{
 		name: "replay-ext4", about: "200 consumers read old records from a slow disk with ext4",
