@@ -49,7 +49,7 @@ func (l *Log) IsCurrent(s SegmentView) bool {
 func (l *Log) SealForRepair(s SegmentView) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.health.closed || l.health.failure != nil || l.views.published.active() != s.Segment || l.views.published.size == 0 {
+	if l.health.closed || l.health.closedCleanly || l.health.failure != nil || l.views.published.active() != s.Segment || l.views.published.size == 0 {
 		return nil
 	}
 	if _, err := s.Segment.EnsureScanned(); err != nil {

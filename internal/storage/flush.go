@@ -124,13 +124,21 @@ func (l *Log) flushLocked(nowMs int64) error {
 	} else if staged.link != nil {
 		return staged.wait()
 	}
+	if err := l.flushFilesLocked(); err != nil {
+		return err
+	}
+	l.flushing.lastMs = nowMs
+	return l.epochs.Flush()
+}
+
+// flushFilesLocked syncs the segments, the snapshots and the directory. mu is held throughout.
+func (l *Log) flushFilesLocked() error {
 	plan := l.planFlush(math.MaxInt64)
 	if err := plan.run(); err != nil {
 		return err
 	}
 	l.finishFlush(plan)
-	l.flushing.lastMs = nowMs
-	return l.epochs.Flush()
+	return nil
 }
 
 // flushPlan lists the files that one flush must sync.

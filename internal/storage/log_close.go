@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -42,9 +41,13 @@ func (l *Log) prepareCleanClose() error {
 	if l.health.closed || l.health.failure != nil {
 		return l.health.failure
 	}
+	if len(l.flushing.unsynced) > 0 { // local retention or a repair has rolled the log since the flush
+		if err := l.flushFilesLocked(); err != nil {
+			return err
+		}
+	}
 	v := l.views.published
-	// Local retention may have rolled the log since the flush.
-	if l.producers.snapshotOffset != v.end || slices.Contains(l.producers.unsyncedSnapshots, v.end) {
+	if l.producers.snapshotOffset != v.end {
 		if err := l.writeSnapshot(v.end); err != nil {
 			return err
 		}

@@ -115,7 +115,7 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	if err := l.syncRecoveredEpochs(); err != nil {
 		return err
 	}
-	if err := l.writeUnsyncedSnapshot(base); err != nil {
+	if err := l.writeSnapshotOfRoll(base); err != nil {
 		return err
 	}
 	l.producers.unsyncedSnapshots = append(l.producers.unsyncedSnapshots, base)
@@ -150,6 +150,18 @@ func (l *Log) syncRecoveredEpochs() error {
 	}
 	l.loaded.trustsEpochFile = false
 	return l.fsys.SyncDir(l.dir)
+}
+
+// writeSnapshotOfRoll leaves the snapshot's fsync to the next flush, unless the log has transactions. A power cut
+// can keep the new segment and lose the end of the old one, and only the snapshot then knows which of them are open.
+func (l *Log) writeSnapshotOfRoll(base int64) error {
+	switch {
+	case l.producers.snapshotOffset == base && slices.Contains(l.producers.snapshots, base):
+		return nil // a clean close has left it, and a power cut could tear a new copy
+	case l.producers.state.HasTransactionalProducer():
+		return l.writeSnapshot(base)
+	}
+	return l.writeUnsyncedSnapshot(base)
 }
 
 // writeSnapshot is writeUnsyncedSnapshot with a sync of the file. The sync of the directory is left

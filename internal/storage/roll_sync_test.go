@@ -1,11 +1,16 @@
 package storage_test
 
 import (
+	"bytes"
 	"errors"
+	"io/fs"
 	"math"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -31,6 +36,14 @@ func TestARollLeavesItsFsyncsToTheFlush(t *testing.T) {
 	}
 }
 
+func withSegmentsOf(size int) storage.LogOptions {
+	return storage.LogOptions{Dir: "/t-0", Config: storage.LogConfig{
+		SegmentBytes: size, SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, MaxMessageBytes: size,
+		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
+		ProducerExpiry: math.MaxInt64,
+	}}
+}
+
 // Retention deletes two segments, the first with the only record of a producer, and the power fails during or after that.
 func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 	check := func(err error) {
@@ -44,11 +57,7 @@ func TestAProducerOutlivesItsSegmentAndAPowerCut(t *testing.T) {
 	builder.Append(1_700_000_000_000, nil, []byte("v"))
 	batch, err := builder.Build()
 	check(err)
-	options := storage.LogOptions{Dir: "/t-0", Config: storage.LogConfig{
-		SegmentBytes: len(batch), SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, MaxMessageBytes: len(batch),
-		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64, DeleteDelay: time.Hour,
-		ProducerExpiry: math.MaxInt64,
-	}}
+	options := withSegmentsOf(len(batch))
 	for seed := range uint64(1200) {
 		isKilled, isFlushed := seed&1 != 0, seed&2 != 0 // between the rolls and the deletion
 		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
@@ -120,8 +129,8 @@ func TestRetentionSyncsEachSnapshotOnce(t *testing.T) {
 	}
 }
 
-// Local retention can roll a tiered log while it closes, and the next start trusts the snapshot of that roll.
-func TestACleanCloseSyncsTheSnapshotOfALateRoll(t *testing.T) {
+// Local retention can roll a tiered log while it closes, and the next start trusts the files of that roll.
+func TestACleanCloseSyncsALateRoll(t *testing.T) {
 	for seed := range uint64(20) {
 		r := &recoveredLog{node: sim.NewWorld(seed, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
 		if err := errors.Join(r.node.FS().MkdirAll("/t-0", 0o755), r.node.FS().SyncDir("/")); err != nil {
@@ -139,10 +148,93 @@ func TestACleanCloseSyncsTheSnapshotOfALateRoll(t *testing.T) {
 		errAppend := r.append(0, 0)
 		rollsAtNextSync = true
 		errClose := r.Close()
-		r.node.Crash()
-		snapshot, errStat := r.node.Restart().FS().Stat("/t-0/00000000000000000001.snapshot")
-		if err := errors.Join(errAppend, errRoll, errClose, errStat); err != nil || snapshot.Size() == 0 {
-			t.Fatalf("seed %d: the power cut has torn the snapshot: %v", seed, err)
+		read := func(fsys env.FS) []byte {
+			snapshot, errSnapshot := env.ReadFile(fsys, "/t-0/00000000000000000001.snapshot")
+			index, errIndex := env.ReadFile(fsys, "/t-0/00000000000000000000.timeindex")
+			if err := errors.Join(errAppend, errRoll, errClose, errSnapshot, errIndex); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+			return append(snapshot, index...)
 		}
+		before := read(r.node.FS())
+		r.node.Crash()
+		if !bytes.Equal(read(r.node.Restart().FS()), before) {
+			t.Fatalf("seed %d: the power cut has torn the snapshot or the time index", seed)
+		}
+	}
+}
+
+// A power cut keeps the new segment and the snapshot's name, and loses the marker at the end of the old segment.
+func TestASnapshotKnowsALostMarker(t *testing.T) {
+	builder := record.NewBuilder(0, record.None)
+	builder.SetProducer(7, 0, 0)
+	builder.SetTransactional()
+	builder.Append(1_700_000_000_000, nil, []byte("v"))
+	data, errData := builder.Build()
+	builder = record.NewBuilder(1, record.None)
+	builder.AppendEndTxn(1_700_000_000_000, 7, 0, record.EndTxn{Commit: true})
+	marker, errMarker := builder.Build()
+	if err := errors.Join(errData, errMarker); err != nil {
+		t.Fatal(err)
+	}
+	next := record.Batch(someBatch(t, []byte("v")))
+	next.SetBaseOffset(2)
+	options := withSegmentsOf(len(data) + len(marker))
+	gaps := 0
+	for seed := range uint64(300) {
+		node := sim.NewWorld(seed, sim.Options{}).NewNode("n")
+		node.Disk().SetWholeFileCrashes(1)
+		errDir := errors.Join(node.FS().MkdirAll("/t-0", 0o755), node.FS().SyncDir("/"))
+		l, err := storage.OpenLog(node, options)
+		if err := errors.Join(errDir, err); err != nil {
+			t.Fatal(err)
+		}
+		errWrite := errors.Join(l.AppendUnflushed(data), l.Flush(), l.AppendUnflushed(marker), l.AppendUnflushed(next))
+		node.Crash()
+		node = node.Restart()
+		_, errSnapshot := node.FS().Stat("/t-0/00000000000000000002.snapshot")
+		l, err = storage.OpenLog(node, options)
+		if err := errors.Join(errWrite, err); err != nil {
+			t.Fatal(err)
+		}
+		if errSnapshot == nil && l.EndOffset() == 3 && l.Segments()[0].Size.Load() == int64(len(data)) {
+			gaps++
+			if len(l.OpenTransactions()) > 0 {
+				t.Fatalf("seed %d: the committed transaction is open again", seed)
+			}
+		}
+	}
+	if gaps == 0 {
+		t.Error("no power cut has lost only the marker")
+	}
+}
+
+// snapshotWrites counts how often a producer snapshot is emptied for writing.
+type snapshotWrites struct {
+	env.FS
+	count int
+}
+
+func (f *snapshotWrites) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
+	if flag&os.O_TRUNC != 0 && strings.HasSuffix(name, ".snapshot") {
+		f.count++
+	}
+	return f.FS.Open(name, flag, perm)
+}
+
+// That snapshot can be the only source of the producers whose segments have been deleted.
+func TestARollKeepsTheSnapshotOfACleanClose(t *testing.T) {
+	r := &recoveredLog{node: sim.NewWorld(1, sim.Options{}).NewNode("n"), batch: someBatch(t, []byte("value"))}
+	if err := r.node.FS().MkdirAll("/t-0", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	fsys := &snapshotWrites{FS: r.node.FS()}
+	r.open(t, wrappedEnv{r.node, fsys})
+	if err := errors.Join(r.append(0, 0), r.append(1, 0), r.Close()); err != nil {
+		t.Fatal(err)
+	}
+	r.open(t, wrappedEnv{r.node, fsys})
+	if err := r.append(2, 0); err != nil || len(r.Segments()) != 2 || fsys.count != 1 {
+		t.Errorf("the log has %d segments, and has written a snapshot %d times: %v", len(r.Segments()), fsys.count, err)
 	}
 }
