@@ -123,7 +123,8 @@ func (o *Observation) describeDown(f *Finding, broker int32) {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("its address %s %s", n.Address, n.Failure))
 		case n.Self() != nil && n.Self().NodeID == broker:
 			reason = "it runs and responds at " + n.Address + ", but the active controller has not unfenced it"
-			cure = "check its network to the controllers; its log says why its heartbeats fail"
+			cure = "check its network to the controllers; its log says why its heartbeats fail; " +
+				"if none fails, set its broker.heartbeat.interval.ms well below the controllers' broker.session.timeout.ms"
 		}
 	}
 	if reason != "" {
