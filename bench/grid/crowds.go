@@ -128,6 +128,18 @@ func fetching(requestOf func(number int) *kmsg.FetchRequest) func() (visit, erro
 // announceService tells startLoad that the leader serves the load.
 var announceService = sync.OnceFunc(func() { fmt.Println() })
 
+// startFetching tries one of a load's requests first, because its clients do not read the errors in their responses.
+func (c *cluster) startFetching(ctx context.Context, name string, clients int, sample *kmsg.FetchRequest) error {
+	conn, err := c.connection(leader)
+	if err != nil {
+		return err
+	}
+	if _, err := fetch(ctx, conn, sample); err != nil {
+		return err
+	}
+	return c.startLoad(name, clients, clientPort)
+}
+
 // startLoad runs a load against the leader until the trouble ends. It waits for the load's first
 // success, because a build that refused the load would be measured while it is idle.
 func (c *cluster) startLoad(name string, clients, port int) error {

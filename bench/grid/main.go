@@ -6,19 +6,21 @@
 //	go run ./bench/grid -against OLD/ottla -rows busy -ops logins   # one cell
 //	go run ./bench/grid -against kafka -repeats 0 -keep DIR -picture docs/grid.svg
 //
-// A row takes about a minute on Ottla, and several on Kafka. -picture draws the rows of earlier runs too.
-// Run it as root in the root of the checkout. It needs what bench/zones and bench/clients need, and
+// The output calls the checkout, or the binary in -ottla, "this", and the one in -against "other". A row takes
+// about a minute on Ottla, and several on Kafka. -picture draws the rows of earlier runs too. Run it as root in the
+// root of the checkout. It needs Java, KAFKA_LIBS, Python's confluent-kafka, iproute2 and iptables, and
 // mkfs.ext4, mkfs.xfs and cgroups for the replays. It runs in namespaces of its own.
 //
 // # A trial
 //
 // A trial is one row on one build. It starts a new cluster (cluster.go), prepares the operations
-// (operations.go), and runs each once; Kafka runs them for all of -warm-up. The trouble then begins
-// (troubles.go). The cell "onset" has the time for that, which includes the start after a crash.
+// (operations.go), and runs each once, except the restart; Kafka runs them for all of -warm-up. The trouble
+// then begins (troubles.go). The cell "onset" has the time for that, which includes the start after a crash.
 // The operations then take turns. Each is attempted again and again for -window, and at least three
 // times unless that takes four windows. An attempt fails by an error that a client would not retry, by
 // REQUEST_TIMED_OUT, or after -patience. The first failure ends the cell. Last, the trouble ends, and three
 // cells show what it has left: the time to recover, the findings of health, and the nodes' warnings.
+// A slow disk or link stays slow for these three.
 //
 // Only one cluster runs at a time, because a trouble would reach the other. Its files are in memory, and
 // an fsync takes 1 ms. A time is the client's, so it includes the client's share of the cores. The tools
@@ -31,7 +33,7 @@
 // warnings. One rule judges all cells (compare.go). The build is worse if, in every one of its trials
 // and against every trial of the other,
 //
-//   - it fails, and the other does not;
+//   - it fails, and the other does not. A timeout counts only if it is slower by the next rule too;
 //   - its mean is over 1.5 times the other's plus 1 ms, or its slowest time over 1.5 times plus 100 ms.
 //     The mean of a single attempt has the larger margin too. If a cell cannot work on either build,
 //     these are its times to fail;
@@ -40,8 +42,8 @@
 // A cell that is worse after the first two trials is repeated on new clusters, in changing order, until
 // it is no longer worse or has had -repeats more trials of each build. Noise must therefore favour one
 // build in all of eight trials to raise a flag. The price is that the grid misses a fault which comes
-// only now and then, or in a cell that the other build happens to fail. A repetition runs only the
-// operations that are worse, so the grid also misses a fault which needs an earlier operation.
+// only now and then, or in a cell that the other build happens to fail. A repetition for a time or a
+// failure runs only those operations, so the grid also misses a fault which needs an earlier operation.
 // accepted.txt lists the flags that are known and have a reason. Any other flag makes the exit code 1.
 package main
 
@@ -65,7 +67,7 @@ var (
 	against   = flag.String("against", "", "the binary to compare it with, or kafka; without it, nothing is compared")
 	kafkaLibs = flag.String("kafka-libs", os.Getenv("KAFKA_LIBS"), "directory with the jars of Apache Kafka 4.4.0")
 	rowNames  = flag.String("rows", "*", "the troubles, separated by commas; * matches any text")
-	opNames   = flag.String("ops", "*", "the operations, in the same way")
+	opNames   = flag.String("ops", "*", "the operations, separated by commas; * matches any text")
 	list      = flag.Bool("list", false, "list the troubles and the operations")
 	repeats   = flag.Int("repeats", 3, "how often a cell must be worse again")
 	window    = flag.Duration("window", 500*time.Millisecond, "how long an operation is repeated")
@@ -148,6 +150,9 @@ func run() error {
 	}
 	if len(problems) > 0 {
 		return fmt.Errorf("flags and errors:\n  %s", strings.Join(problems, "\n  "))
+	}
+	if *against != "" {
+		fmt.Println("\nNo cell is worse, apart from the accepted ones.")
 	}
 	return nil
 }

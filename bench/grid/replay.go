@@ -43,7 +43,7 @@ func replay(ctx context.Context, c *cluster) error {
 		return err
 	}
 	c.untilTroubleEnds.repeat(100*time.Millisecond, func(context.Context) error { return beside.Evict(segment) })
-	return c.startLoad("replay", consumers, clientPort)
+	return c.startFetching(ctx, "replay", consumers, fetchRequest("replay", 1, 0))
 }
 
 // limitReads limits the leader's reads from its disk until the trouble ends, with a cgroup of version 1 or 2.

@@ -17,7 +17,8 @@ import (
 // setUpWithin bounds each step that is no operation. Five JVMs need minutes to start on a small machine.
 const setUpWithin = 5 * time.Minute
 
-// runTrial runs some operations on a new cluster. It fails if it cannot get as far as the first.
+// runTrial runs some operations on a new cluster. It fails if it cannot get as far as the first, or
+// if one of them fails on an idle cluster.
 func (g *grid) runTrial(t trouble, b *build, ops []operation) (cells []cell, err error) {
 	g.trials++
 	c := newCluster(b, g.programs, fmt.Sprintf("%s-%d-%s", t.name, g.trials, b.name))
@@ -42,7 +43,11 @@ func (g *grid) runTrial(t trouble, b *build, ops []operation) (cells []cell, err
 		if o.phase >= afterwards {
 			endTrouble()
 		}
-		cells = append(cells, c.measure(o, attempts[i]))
+		cell := c.measure(o, attempts[i])
+		if cell.failed() && t.begin == nil && t.arrange == nil { // a failure on both builds would raise no flag
+			return nil, fmt.Errorf("%s fails without any trouble: %s", o.name, cell.Failure)
+		}
+		cells = append(cells, cell)
 	}
 	fmt.Fprintf(os.Stderr, "   trial %d on %s: %.0f s to set up, %.0f s to measure\n", g.trials, b.name, began.Sub(started).Seconds(), time.Since(began).Seconds())
 	return cells, nil

@@ -66,7 +66,7 @@ func busyCores(ctx context.Context, c *cluster) error {
 	if err := c.create(ctx, beside.Topic{Name: "busy", Partitions: busyPartitions, On: [][]int32{alone}}); err != nil {
 		return err
 	}
-	return c.startLoad("busy", 500, clientPort)
+	return c.startFetching(ctx, "busy", 500, fetchRequest("busy", busyPartitions, 0))
 }
 
 func smallNode(c *cluster) error {
