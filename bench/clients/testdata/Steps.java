@@ -56,6 +56,7 @@ public class Steps {
         }
         producer.beginTransaction();
         producer.send(new ProducerRecord<>(topic, "value"));
+        producer.flush(); // or the client now and then sends the commit before the record, which fails
         producer.commitTransaction();
         while (consumer.poll(Duration.ofSeconds(1)).isEmpty()) {
             // The caller has the deadline.
