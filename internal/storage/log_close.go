@@ -41,7 +41,8 @@ func (l *Log) prepareCleanClose() error {
 	if l.health.closed || l.health.failure != nil {
 		return l.health.failure
 	}
-	if len(l.flushing.unsynced) > 0 { // local retention or a repair has rolled the log since the flush
+	// Local retention or a repair may have rolled the log since the flush.
+	if len(l.flushing.unsynced) > 0 || len(l.producers.unsyncedSnapshots) > 0 {
 		if err := l.flushFilesLocked(); err != nil {
 			return err
 		}

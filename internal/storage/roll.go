@@ -156,10 +156,10 @@ func (l *Log) syncRecoveredEpochs() error {
 // can keep the new segment and lose the end of the old one, and only the snapshot then knows which of them are open.
 func (l *Log) writeSnapshotOfRoll(base int64) error {
 	switch {
-	case l.producers.snapshotOffset == base && slices.Contains(l.producers.snapshots, base):
-		return nil // a clean close has left it, and a power cut could tear a new copy
 	case l.producers.state.HasTransactionalProducer():
 		return l.writeSnapshot(base)
+	case l.producers.snapshotOffset == base && slices.Contains(l.producers.snapshots, base):
+		return nil // a clean close has left it, and a power cut could tear a new copy
 	}
 	return l.writeUnsyncedSnapshot(base)
 }
