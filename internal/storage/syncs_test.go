@@ -222,7 +222,7 @@ var otherSyncs = map[string]string{
 }
 
 // rareSeeds names later seeds for the syncs that none of the first thirty needs. Find one with -seeds.
-var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}, "RemoveCleanShutdown SyncDir": {35}, "Log.removeLast syncDir": {31}}
+var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}, "RemoveCleanShutdown SyncDir": {50}, "Log.removeLast syncDir": {31}}
 
 // breaks returns the failure that some seed produces without the sync.
 func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) {
