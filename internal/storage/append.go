@@ -256,7 +256,7 @@ func (l *Log) appendAsFollower(b []byte, sourceEpochs []checkpoint.EpochStart, p
 	if err := l.admit(b, priority); err != nil {
 		return err
 	}
-	if len(sourceEpochs) > 0 && lastGapEnd > l.views.published.end {
+	if lastGapEnd > l.views.published.end && (len(sourceEpochs) > 0 || l.epochs.MayHaveDropped()) {
 		if err := l.adoptEpochs(b, sourceEpochs); err != nil {
 			return err
 		}

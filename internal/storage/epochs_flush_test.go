@@ -156,7 +156,7 @@ func recoverAfterKill(t *testing.T, seed uint64, n int) *recoveredLog {
 func (r *recoveredLog) open(t *testing.T, e env.Env) {
 	t.Helper()
 	var err error
-	r.Log, err = storage.OpenLog(e, storage.LogOptions{Dir: "/t-0", Compacted: true, Config: storage.LogConfig{
+	r.Log, err = storage.OpenLog(e, storage.LogOptions{Dir: "/t-0", Compacted: true, KeepEmptyEpoch: true, Config: storage.LogConfig{
 		SegmentBytes: 2 * len(r.batch), SegmentMs: math.MaxInt64, IndexBytes: 64, IndexInterval: 4096, FlushMessages: math.MaxInt64,
 	}})
 	if err != nil {
@@ -225,6 +225,50 @@ func TestARollAfterRecoveryMakesTheEpochsDurable(t *testing.T) {
 			if want := "0\n2\n0 0\n1 1\n"; string(file) != want {
 				t.Fatalf("killed at operation %d, seed %d: the file has %q, want %q", n, seed, file, want)
 			}
+		}
+	}
+}
+
+// A replica led epoch 1 and has no records of it. It then copies a gap from a leader that never had that epoch, and that
+// sends no starts. If a crash revived the epoch, other replicas' uncommitted records of it would pass for part of the log.
+func TestAGapDoesNotReviveADroppedEpoch(t *testing.T) {
+	for n, wasCut := 0, true; wasCut; n++ { // the write of the file is killed at its nth operation; 0: it never begins
+		survivals := 0
+		for seed := range uint64(60) {
+			world := sim.NewWorld(seed, sim.Options{})
+			r := &recoveredLog{node: world.NewNode("n"), batch: someBatch(t, []byte("value"))}
+			follow := func() {
+				r.node = r.node.Restart()
+				r.open(t, r.node)
+				r.DropEmptyEpoch()
+			}
+			err := errors.Join(r.node.FS().MkdirAll("/t-0", 0o755), r.node.FS().SyncDir("/"))
+			follow()
+			err = errors.Join(err, r.append(0, 0), r.AssignEpochStart(1, 1), r.Flush())
+			follow()
+			if n > 0 {
+				r.node.KillAfter(n)
+				r.node.Do("flush", func() { err = errors.Join(err, r.FlushEpochs()) })
+				world.RunFor(time.Second)
+				wasCut = !r.node.Alive()
+				r.node.KillAfter(0)
+				follow()
+			}
+			if err := errors.Join(err, r.append(10, 2)); err != nil {
+				t.Fatal(err)
+			}
+			r.node.Crash()
+			follow()
+			if r.EndOffset() == 11 {
+				survivals++
+				if epoch, end := r.EndOffsetForEpoch(1); epoch != 0 || end != 10 {
+					t.Errorf("killed at operation %d, seed %d: epoch %d ends at %d, want epoch 0 and 10", n, seed, epoch, end)
+					break
+				}
+			}
+		}
+		if survivals == 0 {
+			t.Errorf("inconclusive: killed at operation %d, the batch survives no power cut", n)
 		}
 	}
 }

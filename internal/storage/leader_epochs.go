@@ -45,8 +45,8 @@ func (l *Log) assignEpoch(epoch int32, offset int64) {
 }
 
 // adoptEpochs runs before the log appends batches that leave a gap in its offsets. It takes the start of each epoch
-// that began in such a gap from the log's source. Recovery cannot find those starts in the batches, so the file
-// must be durable before the batches are written. mu is held.
+// that began in such a gap from the log's source. Recovery believes the file about the starts in a gap, so the
+// file must durably have those, and no dropped ones, before the batches are written. mu is held.
 func (l *Log) adoptEpochs(b []byte, source []checkpoint.EpochStart) error {
 	for next := l.views.published.end; len(b) > 0; {
 		batch := record.Batch(b[:record.Batch(b).Length()])

@@ -30,7 +30,8 @@ type LeaderEpochs struct {
 	entries []EpochStart
 	dirty   bool // the file is outdated
 	// staleFrom is the lowest offset to which an outdated file may give a wrong epoch.
-	staleFrom int64
+	staleFrom      int64
+	mayHaveDropped bool // see MayHaveDropped
 }
 
 // NewLeaderEpochs returns an empty list. If dirty is set, the next Flush writes the file even if no
@@ -80,7 +81,7 @@ func leaderEpochsOf(fsys env.FS, path string, lines [][]string) (*LeaderEpochs, 
 		}
 		c.Assign(int32(epoch), start)
 	}
-	c.dirty = false
+	c.dirty, c.mayHaveDropped = false, true // a power cut may yet undo the rename of a killed process
 	return c, nil
 }
 
@@ -104,11 +105,12 @@ func (c *LeaderEpochs) BeginFlush() (write func() error) {
 	return func() error {
 		defer c.flushMu.Unlock()
 		err := env.WriteFileAtomic(c.fsys, c.path, data, 0o644)
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		if err != nil {
-			c.mu.Lock()
 			c.outdate(0)
-			c.mu.Unlock()
 		}
+		c.mayHaveDropped = c.mayHaveDropped && c.dirty
 		return err
 	}
 }
@@ -126,6 +128,13 @@ func (c *LeaderEpochs) IsStaleBelow(offset int64) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.dirty && c.staleFrom < offset
+}
+
+// MayHaveDropped reports whether a crash may leave a file with epochs that have been dropped.
+func (c *LeaderEpochs) MayHaveDropped() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.mayHaveDropped
 }
 
 // SkipFlushIfEqual spares the next flush if the entries are the stored ones again, and reports whether it has.
@@ -162,7 +171,7 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 		if last.Epoch < epoch && last.Start < start {
 			break
 		}
-		c.entries = c.entries[:len(c.entries)-1]
+		c.entries, c.mayHaveDropped = c.entries[:len(c.entries)-1], true
 		c.outdate(last.Start)
 	}
 	c.entries = append(c.entries, EpochStart{epoch, start})
@@ -253,7 +262,7 @@ func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped bool) {
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
 		c.outdate(c.entries[n-1].Start)
-		c.entries, dropped = c.entries[:n-1], true
+		c.entries, c.mayHaveDropped, dropped = c.entries[:n-1], true, true
 	}
 	return dropped
 }
@@ -294,6 +303,6 @@ func (c *LeaderEpochs) Replace(epochs []EpochStart) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.entries = next.entries
+	c.entries, c.mayHaveDropped = next.entries, true
 	c.outdate(0)
 }
