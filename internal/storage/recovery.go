@@ -224,6 +224,8 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 			if next := ld.offsetAfter(s, f, p+int64(n), size); next > lastOffset && next <= b.LastOffset() {
 				problem = fmt.Sprintf("a batch with offsets %d to %d does not fit between offsets %d and %d",
 					b.BaseOffset(), b.LastOffset(), lastOffset, next)
+			} else if ld.opts.Gapless {
+				problem = fmt.Sprintf("a batch at offset %d cannot follow offset %d in a log without gaps", b.BaseOffset(), lastOffset)
 			}
 		}
 		if problem != "" {
@@ -250,7 +252,10 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 // the base offset of the next segment instead. It returns -1 if neither exists.
 func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int64) int64 {
 	next := int64(-1)
-	if position < size {
+	h := make(record.Batch, record.HeaderSizeUpToMagic)
+	if !segment.MayHaveTornOffset(position) && segment.ReadAt(f, h, position) == nil && h.Magic() == record.MagicV2 {
+		next = h.BaseOffset() // even if a crash has cut the batch short
+	} else if position < size {
 		// An error is ignored here, because replay reports it when it reaches this position.
 		_ = segment.ScanFile(f, position, size, func(h record.Batch, _ int64) bool {
 			next = h.BaseOffset()

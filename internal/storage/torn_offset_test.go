@@ -1,10 +1,13 @@
 package storage_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -55,5 +58,50 @@ func TestTornOffsetAfterDurableBatch(t *testing.T) {
 	defer m.Abandon()
 	if end := m.Log(storage.TopicPartition{Topic: "t", Partition: 0}).EndOffset(); end != 301 {
 		t.Errorf("the log ends at %d, though it was durable up to 301", end)
+	}
+}
+
+// The CRC does not cover a batch's offset, so a crash can raise it. Recovery must not take that for a gap of compaction.
+func TestRaisedOffsetOfTheLastWholeBatch(t *testing.T) {
+	value := []byte("value")
+	for len(someBatch(t, value)) != 512-8 { // the offset of the second batch ends a sector
+		value = append(value, '.')
+	}
+	at := func(offset int64, value []byte) []byte {
+		b := record.Batch(someBatch(t, value))
+		b.SetBaseOffset(offset)
+		return b
+	}
+	short := []byte("value")
+	for name, c := range map[string]struct {
+		rest    []byte // follows a batch at 0 and one that claims 700
+		gapless bool
+		wantEnd int64
+	}{
+		"half a batch contradicts it":   {rest: at(2, value)[:200], wantEnd: 1},
+		"half a header contradicts it":  {rest: at(2, value)[:20], wantEnd: 1},
+		"the log has no gaps":           {gapless: true, wantEnd: 1},
+		"half a batch confirms the gap": {rest: at(701, value)[:200], wantEnd: 701},
+		"zeros do not refute the gap":   {rest: make([]byte, 200), wantEnd: 701},
+		"nothing is there to refute it": {wantEnd: 701},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := sim.NewWorld(1, sim.Options{}).NewNode("n")
+			data := slices.Concat(at(0, value), at(700, short), c.rest)
+			err := errors.Join(node.FS().MkdirAll("/t-0", 0o755),
+				node.Disk().WriteFile("/t-0/"+layout.OffsetName(0, layout.LogSuffix), data, 0o644))
+			if err != nil {
+				t.Fatal(err)
+			}
+			l, err := storage.OpenLog(node, storage.LogOptions{Dir: "/t-0", Gapless: c.gapless, Config: storage.LogConfig{
+				SegmentBytes: 1 << 20, IndexBytes: 64, IndexInterval: 4096,
+			}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if end := l.EndOffset(); end != c.wantEnd {
+				t.Errorf("the log ends at %d, want %d", end, c.wantEnd)
+			}
+		})
 	}
 }
