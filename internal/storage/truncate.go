@@ -135,6 +135,7 @@ func (l *Log) truncate(v view, offset int64) error {
 	if !found {
 		position, end = size, offset
 	}
+	end = min(end, offset) // offset may lie in a gap before the first removed batch
 	l.reportRemoval(Removal{Kind: Truncation, From: end, To: v.end, Reason: reasonDiverged})
 	l.start.Store(min(l.start.Load(), end))
 	l.highWatermark.Store(min(l.highWatermark.Load(), end))
@@ -181,7 +182,7 @@ func (l *Log) syncDir() error {
 }
 
 // shortenSegment truncates a segment to size bytes, and its indexes to match. firstRemoved is the
-// base offset of the first removed batch.
+// offset at which the segment then ends.
 func (l *Log) shortenSegment(s *segment.Segment, size, firstRemoved int64) error {
 	copied, err := s.Log.Cut(size)
 	if err != nil {
