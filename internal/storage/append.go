@@ -261,7 +261,10 @@ func (l *Log) appendAsFollower(b []byte, sourceEpochs []checkpoint.EpochStart, p
 			return err
 		}
 	}
-	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
+	if err = l.write(b, l.env.Now().UnixMilli(), deferFlush); err != nil {
+		l.epochs.TruncateEnd(l.views.published.end + 1) // adopted for batches that a full disk has refused
+	}
+	return err
 }
 
 // validateReplicated checks that b holds whole batches with valid CRCs and ascending offsets. It returns the

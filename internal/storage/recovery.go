@@ -224,7 +224,7 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 			if next := ld.offsetAfter(s, f, p+int64(n), size); next > lastOffset && next <= b.LastOffset() {
 				problem = fmt.Sprintf("a batch with offsets %d to %d does not fit between offsets %d and %d",
 					b.BaseOffset(), b.LastOffset(), lastOffset, next)
-			} else if ld.opts.Gapless {
+			} else if ld.opts.Gapless && next != b.NextOffset() {
 				problem = fmt.Sprintf("a batch at offset %d cannot follow offset %d in a log without gaps", b.BaseOffset(), lastOffset)
 			}
 		}
@@ -248,10 +248,13 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 	return validBytes, err
 }
 
-// offsetAfter returns the base offset of the batch at position. At the end of the file it returns
-// the base offset of the next segment instead. It returns -1 if neither exists.
+// offsetAfter returns the base offset of the batch at position, or else that of the next segment.
+// If neither exists, it returns the first offset that s cannot hold.
 func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int64) int64 {
-	next := int64(-1)
+	next := s.Base + 1<<31
+	if i := slices.Index(ld.segments, s); i >= 0 && i+1 < len(ld.segments) {
+		next = ld.segments[i+1].Base
+	}
 	h := make(record.Batch, record.HeaderSizeUpToMagic)
 	if !segment.MayHaveTornOffset(position) && segment.ReadAt(f, h, position) == nil && h.Magic() == record.MagicV2 {
 		next = h.BaseOffset() // even if a crash has cut the batch short
@@ -261,8 +264,6 @@ func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int
 			next = h.BaseOffset()
 			return false
 		})
-	} else if i := slices.Index(ld.segments, s); i >= 0 && i+1 < len(ld.segments) {
-		next = ld.segments[i+1].Base
 	}
 	return next
 }

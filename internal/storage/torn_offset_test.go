@@ -76,6 +76,8 @@ func TestRaisedOffsetOfTheLastWholeBatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		rest    []byte // follows a batch at 0 and one that claims 700
 		gapless bool
+		rolled  bool // a segment follows at offset 3
+		far     bool // the second batch claims an offset that no segment can hold
 		wantEnd int64
 	}{
 		"half a batch contradicts it":   {rest: at(2, value)[:200], wantEnd: 1},
@@ -84,12 +86,23 @@ func TestRaisedOffsetOfTheLastWholeBatch(t *testing.T) {
 		"half a batch confirms the gap": {rest: at(701, value)[:200], wantEnd: 701},
 		"zeros do not refute the gap":   {rest: make([]byte, 200), wantEnd: 701},
 		"nothing is there to refute it": {wantEnd: 701},
+		"the next segment refutes it":   {rest: make([]byte, 200), rolled: true, wantEnd: 1},
+		"the segment cannot hold it":    {far: true, wantEnd: 1},
+		// An earlier release has accepted the offset, and has committed metadata after it.
+		"later metadata confirms it": {rest: at(701, value), gapless: true, wantEnd: 702},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := sim.NewWorld(1, sim.Options{}).NewNode("n")
-			data := slices.Concat(at(0, value), at(700, short), c.rest)
+			raised := at(700, short)
+			if c.far {
+				raised = at(1<<31, short)
+			}
+			data := slices.Concat(at(0, value), raised, c.rest)
 			err := errors.Join(node.FS().MkdirAll("/t-0", 0o755),
 				node.Disk().WriteFile("/t-0/"+layout.OffsetName(0, layout.LogSuffix), data, 0o644))
+			if c.rolled {
+				err = errors.Join(err, node.Disk().WriteFile("/t-0/"+layout.OffsetName(3, layout.LogSuffix), at(3, short), 0o644))
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
