@@ -199,7 +199,7 @@ func TestKeytabRotationUnderLoad(t *testing.T) {
 	properties := file(t, kerberosClient, r.login("alice", "alice@MAIN"))
 	servers := launchAll(t, append(controllers, brokers...), properties, 3, (*servertest.Cluster).Launch)
 	asAlice := kgo.SASL(scram.Auth{User: "alice", Pass: secret}.AsSha256Mechanism())
-	l := startLoad(t, brokers[0].Bootstrap, asAlice, kgo.RecordDeliveryTimeout(ticketLifetime))
+	l := startLoad(t, brokers[0].Bootstrap, asAlice, kgo.RecordDeliveryTimeout(ticketLifetime), throughStops)
 	outlastTickets := func() {
 		for start := time.Now(); time.Since(start) < ticketLifetime+time.Second; {
 			l.advance(10)

@@ -14,6 +14,10 @@ import (
 
 const loadTopic = "load"
 
+// throughStops is for a load during which a node stops. Like Kafka, the node then closes the connections that are in their
+// handshake, and franz-go would take that EOF for a wrong configuration and fail its records.
+var throughStops = kgo.AlwaysRetryEOF()
+
 // load produces numbered records to partition 0 with acks=all until verify.
 type load struct {
 	t           testing.TB

@@ -48,7 +48,7 @@ func TestSecuredMigration(t *testing.T) {
 	for _, addr := range addrs {
 		settled(addr)
 	}
-	load := startLoad(t, addrs[0], kgo.DialTLSConfig(p.config()), kgo.SASL(alice.AsSha512Mechanism()))
+	load := startLoad(t, addrs[0], kgo.DialTLSConfig(p.config()), kgo.SASL(alice.AsSha512Mechanism()), throughStops)
 	for _, start := range []func(*servertest.Cluster, testing.TB) *servertest.Server{(*servertest.Cluster).Start, (*servertest.Cluster).StartKafka} {
 		for i, n := range nodes {
 			servers[i].Stop(t)

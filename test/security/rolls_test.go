@@ -66,7 +66,7 @@ func rollSecurity(t *testing.T, launchSecond func(*servertest.Cluster, testing.T
 	destination.Start(t)
 	producer := p.config(nextKeys)
 	producer.RootCAs.AppendCertsFromPEM([]byte(nextCA))
-	load := startLoad(t, nodes[0].Bootstrap, kgo.DialTLSConfig(producer), kgo.SASL(alice.AsSha512Mechanism()))
+	load := startLoad(t, nodes[0].Bootstrap, kgo.DialTLSConfig(producer), kgo.SASL(alice.AsSha512Mechanism()), throughStops)
 	for _, step := range []struct{ name, both, nodes string }{
 		{name: "client authentication", nodes: "ssl.client.auth=required"},
 		{name: "trust a new CA", both: "ssl.truststore.location=" + file(t, string(p.authority.PEM)+nextCA)},

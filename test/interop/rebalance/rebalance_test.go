@@ -202,6 +202,7 @@ func (l *load) send(topic string, partition int32, bytes int) {
 // startLoad fills the partitions unevenly, from 40 kB to 1.3 MB, and then writes 200 records a second.
 func (s *site) startLoad() (stop func() *load) {
 	l := &load{acked: map[place]uint64{}, client: s.client(kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.AlwaysRetryEOF(), // or a node that is killed while the client connects to it fails the buffered records
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(65536), kgo.UnknownTopicRetries(-1))}
 	for topic, partitions := range topics {
 		s.ottla("topics", "--create", "--topic", topic, "--partitions", fmt.Sprint(partitions))
