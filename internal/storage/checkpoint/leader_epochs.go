@@ -262,7 +262,8 @@ func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped bool) {
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
 		c.outdate(c.entries[n-1].Start)
-		c.entries, c.mayHaveDropped, dropped = c.entries[:n-1], true, true
+		c.entries = c.entries[:n-1]
+		c.mayHaveDropped, dropped = true, true
 	}
 	return dropped
 }
