@@ -7,7 +7,6 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // Inspector serves Inspect, an API of Ottla's own with which the console of another node queries
@@ -18,16 +17,6 @@ type Inspector func(query []byte, respond func(result []byte))
 func (s *Server) OnInspect(fn Inspector) { s.inspection.handler.Store(&fn) }
 
 type inspection struct{ handler atomic.Pointer[Inspector] }
-
-// api returns the entry for Inspect in a listener's table of APIs. Inspect has no row in
-// dispatch.go, which lists only Kafka's APIs.
-func (i *inspection) api() *api {
-	h := newTyped((*inspection).inspect)
-	return &api{
-		key: protocol.KeyInspect, name: protocol.Lookup(protocol.KeyInspect).Name, check: authz.InHandler,
-		newCall: func() exchange { return h.newCall(i) },
-	}
-}
 
 // inspect handles an Inspect request. It fails with CLUSTER_AUTHORIZATION_FAILED if the client
 // lacks the ClusterAction permission, and with UNSUPPORTED_VERSION if OnInspect has not been

@@ -5,7 +5,6 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/server/authz"
 )
 
 // MirrorHandler serves Mirror, an API of Ottla's own. It must not block, and calls respond once.
@@ -22,11 +21,7 @@ func addMirrorAPI(table map[int16]*api, t *Targets, kind Kind) {
 	if handler == nil {
 		return
 	}
-	h := newTyped(MirrorHandler.mirror)
-	table[protocol.KeyMirror] = &api{
-		key: protocol.KeyMirror, name: protocol.Lookup(protocol.KeyMirror).Name, check: authz.InHandler,
-		newCall: func() exchange { return h.newCall(handler) },
-	}
+	table[protocol.KeyMirror] = ownAPI(protocol.KeyMirror, handler, MirrorHandler.mirror)
 }
 
 // mirror fails with CLUSTER_AUTHORIZATION_FAILED if the client lacks the permission of the operation.

@@ -23,16 +23,7 @@ func (s *Server) Refuse(filter func(protocol.Request) bool) {
 		return
 	}
 	s.refusal.filter.Store(&filter)
-	s.mu.Lock()
-	var conns []*connection
-	for conn := range s.conns {
-		if conn.listener.kind == OnBroker {
-			conns = append(conns, conn)
-		}
-	}
-	s.mu.Unlock()
-	sortByID(conns)
-	for _, conn := range conns {
+	for _, conn := range s.connectionsOf(func(l *listener) bool { return l.kind == OnBroker }) {
 		s.env.Go("close connection", conn.disconnect) // it waits for a write that reads from a hung disk
 	}
 }

@@ -150,12 +150,12 @@ func (s *Server) Bind(t Targets) {
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
 		t.cluster = newClusterDescriber(s, &t, kind)
 		v.table = buildTable(&t, kind)
-		v.table[protocol.KeyInspect] = s.inspection.api()
+		v.table[protocol.KeyInspect] = ownAPI(protocol.KeyInspect, &s.inspection, (*inspection).inspect)
 		if kind == OnController && t.Reports != nil {
-			v.table[protocol.KeyReport] = t.Reports.api()
+			v.table[protocol.KeyReport] = ownAPI(protocol.KeyReport, t.Reports, ReportHandler.report)
 		}
 		if kind == OnController && t.Usage != nil {
-			v.table[protocol.KeyUsage] = t.Usage.api()
+			v.table[protocol.KeyUsage] = ownAPI(protocol.KeyUsage, t.Usage, UsageHandler.usage)
 		}
 		addMirrorAPI(v.table, &t, kind)
 		for key, a := range v.table {
@@ -298,6 +298,13 @@ func (s *Server) close(selected func(*listener) bool) {
 		_ = l.socket.Close() // nothing can be done about an error
 		l.gate.Close()
 	}
+	for _, conn := range s.connectionsOf(selected) {
+		conn.socket.Close()
+	}
+}
+
+// connectionsOf returns the open connections of the selected listeners, sorted by id.
+func (s *Server) connectionsOf(selected func(*listener) bool) []*connection {
 	s.mu.Lock()
 	var conns []*connection
 	for conn := range s.conns {
@@ -307,9 +314,7 @@ func (s *Server) close(selected func(*listener) bool) {
 	}
 	s.mu.Unlock()
 	sortByID(conns)
-	for _, conn := range conns {
-		conn.socket.Close()
-	}
+	return conns
 }
 
 // Connections returns the number of open connections.
