@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"
@@ -54,17 +53,8 @@ func (q *Quorum) checkSnapshotEnd(id SnapshotID) error {
 	if id.EndOffset == q.raftLog.EndOffset() {
 		return nil
 	}
-	region, err := q.raftLog.Read(id.EndOffset, 1)
-	if err != nil {
-		return err
-	}
-	defer region.Release()
-	b, err := region.Bytes()
-	if err != nil {
-		return err
-	}
 	errStop := errors.New("stop after the first batch")
-	err = codec.Each(b, func(b record.Batch) error {
+	err := q.raftLog.ReadBatches(id.EndOffset, 1, func(b record.Batch) error {
 		if b.BaseOffset() != id.EndOffset {
 			return fmt.Errorf("the end offset is inside the batch at offset %d", b.BaseOffset())
 		}

@@ -114,19 +114,20 @@ func reject(err *kerr.Error, format string, args ...any) rejection {
 	return rejection{err, fmt.Sprintf(format, args...)}
 }
 
-func (q *Quorum) wrongCluster(id *string) rejection {
-	return reject(kerr.InconsistentClusterId, "the request is for cluster %s, but this is cluster %s", *id, q.cfg.ClusterID)
+// checkChangeRequest returns an error code unless the request is for this cluster and this node can
+// serve it as the leader.
+func (q *Quorum) checkChangeRequest(clusterID *string) (code int16, message string) {
+	if !q.sameCluster(clusterID) {
+		message = fmt.Sprintf("the request is for cluster %s, but this is cluster %s", *clusterID, q.cfg.ClusterID)
+		return kerr.InconsistentClusterId.Code, message
+	}
+	return q.checkLeaderRequest(q.election.Epoch), ""
 }
 
 func (q *Quorum) onAddVoterRequest(ev addVoterRequest) {
 	respond := func(code int16, message string) { ev.respond(addVoterResponse(code, message)) }
-	if !q.sameCluster(ev.req.ClusterId) {
-		rejected := q.wrongCluster(ev.req.ClusterId)
-		respond(rejected.err.Code, rejected.message)
-		return
-	}
-	if code := q.checkLeaderRequest(q.election.Epoch); code != 0 {
-		respond(code, "")
+	if code, message := q.checkChangeRequest(ev.req.ClusterId); code != 0 {
+		respond(code, message)
 		return
 	}
 	l := q.state.(*leaderState)
@@ -360,13 +361,8 @@ func (q *Quorum) appendVoters(l *leaderState, change *voterChange, set *VoterSet
 
 func (q *Quorum) onRemoveVoterRequest(ev removeVoterRequest) {
 	respond := func(code int16, message string) { ev.respond(removeVoterResponse(code, message)) }
-	if !q.sameCluster(ev.req.ClusterId) {
-		rejected := q.wrongCluster(ev.req.ClusterId)
-		respond(rejected.err.Code, rejected.message)
-		return
-	}
-	if code := q.checkLeaderRequest(q.election.Epoch); code != 0 {
-		respond(code, "")
+	if code, message := q.checkChangeRequest(ev.req.ClusterId); code != 0 {
+		respond(code, message)
 		return
 	}
 	l := q.state.(*leaderState)
