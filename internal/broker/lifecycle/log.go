@@ -58,7 +58,7 @@ func (m *Manager) logHeartbeatSuccess(r *protocol.BrokerHeartbeatResponse) {
 		return
 	}
 	logger := m.env.Logger()
-	gap := m.env.Monotonic() - time.Duration(m.lastHeartbeat.Load())
+	gap := m.HeartbeatSilence()
 	if m.lastFailure != "" || gap > m.sessionTimeout {
 		logger.Info("Heartbeats resumed", "broker", m.id, "after", gap.Round(time.Millisecond))
 	}
