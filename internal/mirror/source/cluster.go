@@ -196,15 +196,7 @@ func (c *Cluster) MetadataAt(addr string, topics []string, done func(*Metadata, 
 
 // Peek is MetadataAt for a broker whose metadata may be far behind. Later requests do not rely on its response.
 func (c *Cluster) Peek(addr string, topics []string, done func(*Metadata, error)) {
-	var hasEpochs bool
-	send(c.connectionTo(addr), func(v rpc.Versions) (protocol.Request, error) {
-		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
-		return metadataRequest(topics), c.checkVersions(v)
-	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
-		var m *Metadata
-		if err == nil {
-			m, err = c.readMetadata(addr, resp, hasEpochs)
-		}
+	c.askMetadata(c.connectionTo(addr), metadataRequest(topics), func(m *Metadata, err error) {
 		if err == nil && m.ClusterID != c.knownID {
 			m, err = nil, ErrReplaced
 		}
@@ -229,16 +221,8 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 		done(nil, failure)
 		return
 	}
-	var hasEpochs bool
 	conn := c.connectionTo(addresses[0])
-	send(conn, func(v rpc.Versions) (protocol.Request, error) {
-		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
-		return req, c.checkVersions(v)
-	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
-		var m *Metadata
-		if err == nil {
-			m, err = c.readMetadata(addresses[0], resp, hasEpochs)
-		}
+	c.askMetadata(conn, req, func(m *Metadata, err error) {
 		switch {
 		case err == nil:
 			c.known, c.knownID, conn.isIdentified = m.Addresses(), m.ClusterID, true
@@ -256,6 +240,20 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 			failure = err
 		}
 		c.tryMetadata(req, addresses[1:], failure, done)
+	})
+}
+
+func (c *Cluster) askMetadata(conn *connection, req *protocol.MetadataRequest, done func(*Metadata, error)) {
+	var hasEpochs bool
+	send(conn, func(v rpc.Versions) (protocol.Request, error) {
+		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
+		return req, c.checkVersions(v)
+	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(c.readMetadata(conn.addr, resp, hasEpochs))
 	})
 }
 
