@@ -39,16 +39,16 @@ type jsonPrinter struct {
 
 // messageJSON is a message in a version, as JSON.
 func messageJSON(msg protocol.Message, version int16) ([]byte, error) {
-	return (&jsonPrinter{version: version}).message(nil, msg)
+	return (&jsonPrinter{version: version}).message(msg)
 }
 
-func (p *jsonPrinter) message(b []byte, msg protocol.Message) ([]byte, error) {
+func (p *jsonPrinter) message(msg protocol.Message) ([]byte, error) {
 	v := reflect.ValueOf(msg).Elem()
 	schema := schemaByName()[v.Type().Name()]
 	if schema == nil {
 		return nil, fmt.Errorf("no schema of %s", v.Type().Name())
 	}
-	return p.object(b, schema.Root, v), nil
+	return p.object(nil, schema.Root, v), nil
 }
 
 func (p *jsonPrinter) object(b []byte, s *schemas.Struct, v reflect.Value) []byte {
@@ -167,7 +167,7 @@ func groupMetadataJSON(m *protocol.GroupMetadataValue, version int16) ([]byte, e
 			return nil
 		}
 	}
-	return p.message(nil, m)
+	return p.message(m)
 }
 
 // embeddedJSON prints a message that lies in a field of bytes behind its version; nil if the bytes are none.
@@ -199,5 +199,5 @@ func transactionJSON(m *protocol.TransactionLogValue, version int16) ([]byte, er
 		}
 		return appendJSONString(nil, transactionStates[x.Int()])
 	}
-	return p.message(nil, m)
+	return p.message(m)
 }
