@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 type severity int
@@ -35,10 +36,8 @@ func (r *report) add(s severity, format string, args ...any) {
 func (r *report) addList(s severity, text string, names []string) {
 	const shown = 5
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	if len(names) > shown {
-		r.add(s, "%s: %s and %d more", text, strings.Join(names[:shown], ", "), len(names)-shown)
-	} else if len(names) > 0 {
-		r.add(s, "%s: %s", text, strings.Join(names, ", "))
+	if len(names) > 0 {
+		r.add(s, "%s: %s", text, plural.List(names, shown))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/limits/budget"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -83,7 +84,7 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 		}
 	}
 	for _, problem := range slices.Sorted(maps.Keys(blocked)) {
-		v.blockers = append(v.blockers, fmt.Sprintf("%s: %s.", list(blocked[problem]), problem))
+		v.blockers = append(v.blockers, fmt.Sprintf("%s: %s.", plural.List(blocked[problem], maxNamed), problem))
 	}
 	v.blockers = append(v.blockers, stateProblems(o, node, ignores)...)
 	for _, id := range slices.Sorted(maps.Keys(o.silent)) {
@@ -95,14 +96,15 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.fullDirs)) {
 		if id != node {
-			v.notes = append(v.notes, fmt.Sprintf("the disk of broker %d is full, so its replicas in %s do not count.", id, list(o.fullDirs[id])))
+			v.notes = append(v.notes, fmt.Sprintf("the disk of broker %d is full, so its replicas in %s do not count.",
+				id, plural.List(o.fullDirs[id], maxNamed)))
 		}
 	}
 	if len(ignored) > 0 {
-		v.notes = append(v.notes, fmt.Sprintf("these ignored partitions need the node: %s.", list(ignored)))
+		v.notes = append(v.notes, fmt.Sprintf("these ignored partitions need the node: %s.", plural.List(ignored, maxNamed)))
 	}
 	if len(offline) > 0 {
-		v.notes = append(v.notes, fmt.Sprintf("these partitions of other brokers have no leader: %s.", list(offline)))
+		v.notes = append(v.notes, fmt.Sprintf("these partitions of other brokers have no leader: %s.", plural.List(offline, maxNamed)))
 	}
 	return v
 }
@@ -165,11 +167,4 @@ func (p *partition) problemWithout(node int32) string {
 
 func without(ids []int32, drop ...int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(drop, id) })
-}
-
-func list(names []string) string {
-	if len(names) > maxNamed {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
-	}
-	return strings.Join(names, ", ")
 }

@@ -3,7 +3,11 @@
 // Called by the tools and by the packages that write their findings. Never handles irregular nouns.
 package plural
 
-import "strconv"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
 
 // Count returns "1 topic" or "2 topics" for the noun "topic".
 func Count[N int | int16 | int32 | int64](n N, noun string) string {
@@ -11,4 +15,12 @@ func Count[N int | int16 | int32 | int64](n N, noun string) string {
 		noun += "s"
 	}
 	return strconv.FormatInt(int64(n), 10) + " " + noun
+}
+
+// List joins the first few names, and counts the others, as in "a, b and 3 more".
+func List(names []string, shown int) string {
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
 }

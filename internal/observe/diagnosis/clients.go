@@ -71,11 +71,7 @@ func (t *trouble) some(valueOf func(Refusal) string) string {
 		set[valueOf(r)] = true
 	}
 	delete(set, "")
-	values := slices.Sorted(maps.Keys(set))
-	if len(values) > MaxEvidence {
-		return fmt.Sprintf("%s and %d more", strings.Join(values[:MaxEvidence], ", "), len(values)-MaxEvidence)
-	}
-	return strings.Join(values, ", ")
+	return plural.List(slices.Sorted(maps.Keys(set)), MaxEvidence)
 }
 
 func quoted(name string) string {

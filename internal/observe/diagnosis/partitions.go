@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
@@ -197,10 +197,7 @@ func (o *Observation) singleReplicas() (all []Finding) {
 	if len(topics) == 0 {
 		return all
 	}
-	names := strings.Join(topics[:min(len(topics), MaxEvidence)], ", ")
-	if len(topics) > MaxEvidence {
-		names += fmt.Sprintf(" and %d more", len(topics)-MaxEvidence)
-	}
+	names := plural.List(topics, MaxEvidence)
 	return append(all, Finding{
 		Severity: Risk, Kind: singleReplica, Title: "Topics with one replica go offline when a broker stops: " + names, Remedies: remedies,
 		Next: []string{"topics", "--describe", "--topic", topics[0]},
