@@ -9,7 +9,7 @@ import (
 // mistakes logs the requests that fail because of a client's or an operator's mistake. The client gets
 // the error too, but many applications drop it, and a producer with acks=0 never sees it.
 type mistakes struct {
-	produce, metadata, initProducer *rpc.RejectionLog
+	produce, metadata, initProducer, deleteRecords *rpc.RejectionLog
 }
 
 func newMistakes(e env.Env) mistakes {
@@ -32,6 +32,9 @@ func newMistakes(e env.Env) mistakes {
 		),
 		metadata: rpc.NewRejectionLog(e, "A client cannot reach a partition's leader",
 			rpc.Mistake{Err: kerr.ListenerNotFound, Remedy: "give all brokers the same listener names in advertised.listeners"},
+		),
+		deleteRecords: rpc.NewRejectionLog(e, "Refused to delete records of a protected topic",
+			rpc.Mistake{Err: kerr.PolicyViolation, Remedy: "correct the client, or take the topic out of ottla.topic.protected.regex"},
 		),
 		initProducer: rpc.NewRejectionLog(e, "Rejected a transactional producer",
 			rpc.Mistake{Err: kerr.InvalidTransactionTimeout, Remedy: "lower its transaction.timeout.ms, or raise the brokers' transaction.max.timeout.ms"},

@@ -202,6 +202,11 @@ func (d *Def) Parse(value string) (string, error) {
 	if problem := checkString(d.Valid, v); problem != "" {
 		return bad(problem)
 	}
+	if isTopicPolicyKey(d.Name) {
+		if problem := checkTopicPattern(v); problem != "" {
+			return bad(problem)
+		}
+	}
 	return v, nil
 }
 

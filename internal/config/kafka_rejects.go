@@ -23,7 +23,9 @@ type Rejection struct {
 // Java classes Kafka has.
 func (l Layers) KafkaRejects() (all []Rejection) {
 	for _, p := range l.Node.dropped {
-		all = append(all, Rejection{Key: p.key, Cause: p, Remedy: "correct the file"})
+		if !isTopicPolicyKey(p.key) {
+			all = append(all, Rejection{Key: p.key, Cause: p, Remedy: "correct the file"})
+		}
 	}
 	if value, ok := l.Node.Lookup(flushInterval); ok {
 		if err := l.Node.Harm(flushInterval, value); err != nil {

@@ -48,7 +48,7 @@ func (l Layers) Parse(level Level, key string) (string, error) {
 }
 
 // checkPlace says why a key is not allowed in a dynamic layer.
-func (Layers) checkPlace(level Level, key string) error {
+func (l Layers) checkPlace(level Level, key string) error {
 	switch d := Lookup(ScopeNode, key); {
 	case d != nil && d.Dynamic == ReadOnly:
 		return errors.New("it cannot change at run time")
@@ -56,6 +56,8 @@ func (Layers) checkPlace(level Level, key string) error {
 		return errors.New("it can change at run time only with a listener prefix")
 	case level == ClusterLevel && IsPerBroker(key):
 		return errors.New("it can be set for single brokers only")
+	case isTopicPolicyKey(key):
+		return checkTopicPolicyPlace(level, l.Stored(level)[key])
 	}
 	return nil
 }

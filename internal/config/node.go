@@ -26,7 +26,7 @@ type Node struct {
 	values     map[string]string           // canonical text; absent means null
 	originals  map[string]Entry            // what was given, the last of duplicates
 	resolution *atomic.Pointer[Resolution] // of the dynamic settings
-	dropped    []*problem                  // given values that are ignored as harmful
+	dropped    []*problem                  // given values that are ignored as harmful or misplaced
 
 	NodeID                int32
 	Roles                 []string
@@ -58,6 +58,7 @@ func check(entries []Entry, problems []error) (*Node, error) {
 	for _, e := range entries {
 		n.originals[e.Key] = e
 	}
+	n.dropTopicPolicy()
 	for _, e := range n.Originals() {
 		if e.Err != nil {
 			problems = append(problems, &problem{e.Key, e, e.Err})

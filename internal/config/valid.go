@@ -73,6 +73,10 @@ func checkList(d *Def, items []string) string {
 		return checkThrottledReplicas(items)
 	case d.Name == "ottla.log.repair.discard.segments":
 		return checkSegmentNames(items)
+	case d.Name == ConfigRangesKey:
+		if _, err := ParseRanges(strings.Join(items, ",")); err != nil {
+			return err.Error()
+		}
 	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "..."):
 		options := splitList(strings.Trim(rule, "[]"))
 		for _, item := range items {

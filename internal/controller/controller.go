@@ -10,8 +10,10 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/demotion"
 	"github.com/ottla-io/ottla/internal/controller/earlyfencing"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // Quorum is the part of raft that a controller uses. Its methods are safe for concurrent use.
@@ -42,6 +44,8 @@ type Controller struct {
 	queue  env.Queue
 
 	clocks clock.Poll
+
+	refusedDeletions *rpc.RejectionLog
 
 	state *state
 	// activeEpoch is the raft epoch in which this controller is active, or -1 on a standby.
@@ -89,6 +93,8 @@ func New(e env.Env, cfg Config, q Quorum) *Controller {
 		activeEpoch: -1, previousController: -1, lastCommitted: -1, lastStable: -1, nextOffset: -1, lastAppended: -1,
 		bootstrapRecords: cfg.Bootstrap,
 	}
+	c.refusedDeletions = rpc.NewRejectionLog(e, "Refused to delete a protected topic",
+		rpc.Mistake{Err: kerr.PolicyViolation, Remedy: "correct the client, or take the topic out of ottla.topic.protected.regex"})
 	c.resetState()
 	c.periodic = newPeriodicTasks(c)
 	c.health.judge = demotion.NewJudge()

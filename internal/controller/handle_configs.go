@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,7 @@ type alterConfigsRequest struct {
 //
 // Resource errors: NOT_CONTROLLER, INVALID_REQUEST (a duplicate, a null value, a malformed broker
 // id), UNSUPPORTED_VERSION (an unknown resource type), INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION,
-// BROKER_ID_NOT_REGISTERED.
+// BROKER_ID_NOT_REGISTERED, POLICY_VIOLATION (a mirror's topic, a protected one, or a range).
 func (c *Controller) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest,
 	respond func(*protocol.IncrementalAlterConfigsResponse)) {
 	request := alterConfigsRequest{validateOnly: req.ValidateOnly}
@@ -92,6 +93,12 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 				const isNewTopic = false
 				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], isNewTopic, forwarded)
 			}
+			if errs[i] == nil {
+				errs[i] = c.state.configs.CheckPolicy(r, changes[i])
+			}
+			if errs[i] != nil {
+				changes[i] = nil
+			}
 			records = append(records, changes[i]...)
 			if len(records) > c.cfg.Limit.Records() {
 				return operation.Result[struct{}]{}, c.cfg.Limit.TooManyRecords()
@@ -110,6 +117,9 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 			} else if len(changes[i]) > 0 && !request.validateOnly {
 				settings := strings.Join(configs.Describe(changes[i]), " ")
 				c.logger.Info("Changed settings", "resource", r.String(), "settings", settings, "principal", ctx.Principal)
+			}
+			if !forwarded && errors.Is(errs[i], kerr.PolicyViolation) {
+				ctx.Explain(errs[i]) // health hides this API's messages, but this one quotes no secret
 			}
 		}
 		done(errs)

@@ -37,7 +37,7 @@ func (c *Controller) isForwarded(ctx *rpc.Context) bool {
 // Request errors: NOT_CONTROLLER, REQUEST_TIMED_OUT, POLICY_VIOLATION (more than 10,000
 // partitions). Topic errors, in the order of their checks: TOPIC_ALREADY_EXISTS,
 // INVALID_TOPIC_EXCEPTION, INVALID_CONFIG, INVALID_REQUEST (both counts and an assignment),
-// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, INVALID_PARTITIONS.
+// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, INVALID_PARTITIONS, POLICY_VIOLATION.
 func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRequest,
 	respond func(*protocol.CreateTopicsResponse)) {
 	occurrences := map[string]int{}
@@ -82,7 +82,7 @@ func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRe
 // deletion by id (KIP-516).
 //
 // Topic errors: TOPIC_DELETION_DISABLED, INVALID_REQUEST (a duplicate, or not exactly one of name
-// and id), UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID.
+// and id), UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, POLICY_VIOLATION (a protected topic).
 func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRequest,
 	respond func(*protocol.DeleteTopicsResponse)) {
 	requested := make([]protocol.DeleteTopicsRequestDeleteTopicState, 0, len(req.Topics)+len(req.TopicNames))
@@ -115,16 +115,26 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 				failAll(err)
 				return
 			}
+			c.logRefusedDeletions(ctx, resp)
 			resp.ThrottleTimeMs = clientQuota.throttleMs()
 			respond(resp)
 		})
+}
+
+// logRefusedDeletions tells the operator what a response before version 5 cannot tell the client.
+func (c *Controller) logRefusedDeletions(ctx *rpc.Context, resp *protocol.DeleteTopicsResponse) {
+	for _, t := range resp.Responses {
+		if t.ErrorCode == kerr.PolicyViolation.Code {
+			c.refusedDeletions.Note(ctx, operation.Rejectf(kerr.PolicyViolation, "%s", *t.ErrorMessage), "topic", *t.Name)
+		}
+	}
 }
 
 // CreatePartitions handles API key 37, versions 0–3.
 //
 // Request errors: NOT_CONTROLLER, REQUEST_TIMED_OUT, POLICY_VIOLATION. Topic errors:
 // INVALID_REQUEST (a duplicate), UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS,
-// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR.
+// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, POLICY_VIOLATION.
 func (c *Controller) CreatePartitions(ctx *rpc.Context, req *protocol.CreatePartitionsRequest,
 	respond func(*protocol.CreatePartitionsResponse)) {
 	occurrences := map[string]int{}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/env/task"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/pattern"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -14,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 const defaultConnections, maxConnections = 8, 32
@@ -131,6 +133,8 @@ func (p *proposal) freshTopics(metadata *source.Metadata) (fresh []string, _ err
 // validate asks the controller whether it would take the definition with its new topics.
 func (p *proposal) validate(metadata *source.Metadata, creations []mirrorledger.TopicChange) error {
 	p.plan.Cuts = p.back.cuts
+	clusterSettings := p.s.img.Configs.Get(image.ResourceBroker, "")
+	p.plan.TopicPolicy = topicpolicy.Settings(func(key string) string { return clusterSettings[key] })
 	if p.def.ACLs {
 		p.change.ACLs = &mirrorledger.ACLChange{} // the controller needs an authorizer too
 	}

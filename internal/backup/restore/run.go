@@ -22,6 +22,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 const (
@@ -354,6 +355,9 @@ func (r *run) define(dryRun bool) error {
 		r.warnOfMinISR(planned.Topics)
 		if r.AcceptDamage && !planned.AcceptsDamage {
 			r.plan.Warnings = append(r.plan.Warnings, "the brokers are too old to remember --accept damage, so a run that continues this one will not report its losses")
+		}
+		if err := r.checkPolicy(topicpolicy.New(planned.TopicPolicy)); err != nil {
+			return err
 		}
 		return r.checkSpace(planned.Topics)
 	}

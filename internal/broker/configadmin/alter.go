@@ -63,6 +63,9 @@ func (m *Manager) IncrementalAlterConfigs(
 	m.Forward(ctx, forwarded, func(response protocol.Response) {
 		results := response.(*protocol.IncrementalAlterConfigsResponse).Responses
 		mergeResults(resp.Responses, results, func(r incrementalResult) resourceKey { return resourceKey{r.ResourceType, r.ResourceName} })
+		for _, r := range results {
+			explainViolation(ctx, r.ErrorCode, r.ErrorMessage)
+		}
 		respond(resp)
 	})
 }
@@ -111,8 +114,19 @@ func (m *Manager) AlterConfigs(
 	m.Forward(ctx, forwarded, func(response protocol.Response) {
 		results := response.(*protocol.AlterConfigsResponse).Responses
 		mergeResults(resp.Responses, results, func(r legacyResult) resourceKey { return resourceKey{r.ResourceType, r.ResourceName} })
+		for _, r := range results {
+			explainViolation(ctx, r.ErrorCode, r.ErrorMessage)
+		}
 		respond(resp)
 	})
+}
+
+// explainViolation passes the reason of a POLICY_VIOLATION on to health. The table of refusals takes
+// no message from these APIs by itself, because other errors can quote a secret.
+func explainViolation(ctx *rpc.Context, code int16, message *string) {
+	if code == kerr.PolicyViolation.Code && message != nil {
+		ctx.Explain(operation.Rejectf(kerr.PolicyViolation, "%s", *message))
+	}
 }
 
 type resourceKey struct {
@@ -231,6 +245,11 @@ func (m *Manager) validateBrokerConfigs(resource resourceChanges, incremental bo
 	for _, c := range resource.changes {
 		if err := applyChange(values, c); err != nil {
 			return err
+		}
+		if value, isSet := values[c.Key]; isSet {
+			if err := config.CheckTopicPolicy(level, c.Key, value); err != nil {
+				return operation.Rejectf(kerr.InvalidRequest, "%s", err)
+			}
 		}
 	}
 	proposed = proposed.Resolved()

@@ -64,6 +64,7 @@ func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 		return
 	}
 	const version = 7
+	requester := caseOf(ctx) // ctx ends with the client's response
 	c.controller.Send(ctx, req, version, func(resp protocol.Response, err error) {
 		c.mu.Lock()
 		for _, name := range requested {
@@ -76,6 +77,7 @@ func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 		}
 		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
 			c.logResults(r)
+			c.failures.noteViolations(requester, r)
 		}
 	})
 }

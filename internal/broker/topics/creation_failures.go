@@ -15,6 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 const (
@@ -73,6 +75,8 @@ func (f *creationFailures) note(topic string, code int16, reason string) {
 	case kerr.TopicAlreadyExists.Code, kerr.NotController.Code, kerr.RequestTimedOut.Code, kerr.ThrottlingQuotaExceeded.Code:
 		f.env.Logger().Debug("Automatic topic creation failed", "topic", topic, "error", kerr.Name(code))
 		return
+	case kerr.PolicyViolation.Code:
+		remedy = "correct the client's name for the topic, create the topic with ottla topics, or follow the reason"
 	case kerr.InvalidReplicationFactor.Code:
 		lasting, remedy = true, "start more brokers, or lower "+kind.setting+" on all brokers"
 		if !IsInternal(topic) {
@@ -90,6 +94,28 @@ func (f *creationFailures) note(topic string, code int16, reason string) {
 		f.nextLog[kind] = now + failureLogInterval
 		f.env.Logger().Warn("Cannot create a topic on first use, so its clients wait",
 			"topic", topic, "error", kerr.Name(code), "reason", reason, "remedy", remedy)
+	}
+}
+
+// caseOf identifies the client of a request in the table of refusals. It returns nil without a client.
+func caseOf(ctx *rpc.Context) *condition.Case {
+	if ctx == nil {
+		return nil
+	}
+	client := ctx.Client()
+	return &condition.Case{Listener: ctx.Listener, Client: client.ID, User: client.Principal, Address: client.Address}
+}
+
+// noteViolations shows in health whose topics a rule has refused. The client's Metadata response
+// has already left, and says only that the topic is unknown.
+func (f *creationFailures) noteViolations(requester *condition.Case, resp *protocol.CreateTopicsResponse) {
+	for _, t := range resp.Topics {
+		if requester == nil || t.ErrorCode != kerr.PolicyViolation.Code || t.ErrorMessage == nil {
+			continue
+		}
+		c := *requester
+		c.Reason, c.Topic = condition.Reason(kerr.PolicyViolation.Name), t.Name
+		f.conditions.Refuse(condition.Refusal{Case: c, Request: "Metadata", Detail: *t.ErrorMessage})
 	}
 }
 

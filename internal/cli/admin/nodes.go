@@ -46,10 +46,17 @@ func DialWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, file 
 		return nil, err
 	}
 	a, err := New(s, cmp.Or(controllers, servers), props)
-	if err != nil || controllers == "" {
-		return a, err
+	if err != nil {
+		return nil, err
 	}
-	return a.ToActiveController(ctx)
+	if controllers != "" {
+		return a.ToActiveController(ctx)
+	}
+	if err := a.checkNamed(ctx, cmd); err != nil {
+		a.Close()
+		return nil, err
+	}
+	return a, nil
 }
 
 // ToActiveController takes a new client's seeds for controllers, asks them which one is active, and makes that the

@@ -10,6 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
 const (
@@ -60,6 +63,7 @@ func (s *sender) buffer(chunk []*kgo.Record) *attempt {
 		case <-notice:
 			fmt.Fprintf(s.stderr, "still waiting for the metadata of topic %s, at most for max.block.ms; "+
 				"check the topic, the address, and whether the broker needs TLS or SASL\n", chunk[0].Topic)
+			s.explainRefusedCreation(chunk[0].Topic)
 		case <-interrupted:
 			interrupted = nil
 			timeout = time.After(time.Second)
@@ -169,5 +173,24 @@ func (a *attempt) countAssigned() {
 	a.unassigned--
 	if a.unassigned == 0 {
 		close(a.assigned)
+	}
+}
+
+// explainRefusedCreation prints the rule that keeps a topic from being created on first use, if there
+// is one. A Metadata response says only that the topic is unknown. No topic is created here.
+func (s *sender) explainRefusedCreation(topic string) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.ValidateOnly = true
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: -1, ReplicationFactor: -1}}
+	resp, err := req.RequestWith(ctx, s.client)
+	if err != nil {
+		return
+	}
+	for _, t := range resp.Topics {
+		if t.ErrorCode == kerr.PolicyViolation.Code && t.ErrorMessage != nil {
+			fmt.Fprintf(s.stderr, "the cluster refuses to create %s\n", command.Printable(*t.ErrorMessage))
+		}
 	}
 }

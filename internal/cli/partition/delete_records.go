@@ -14,8 +14,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // NewDeleteRecords makes the command delete-records, which stands in for kafka-delete-records.
@@ -57,6 +60,7 @@ func deleteRecords(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 	}
 	results := deleteBefore(ctx, a, offsets)
 	explainUnconfirmed(ctx, a, results)
+	explainProtected(ctx, a, results)
 	fmt.Fprintln(s.Out, "Records delete operation completed:")
 	for _, tp := range admin.SortedPartitions(results) {
 		if lowWatermark, err := results.Get(tp); err != nil {
@@ -146,6 +150,27 @@ func deleteBefore(ctx context.Context, a *admin.Client, offsets map[storage.Topi
 
 func timedOut(results admin.Offsets) []storage.TopicPartition {
 	return slices.DeleteFunc(admin.SortedPartitions(results), func(tp storage.TopicPartition) bool { return !errors.Is(results[tp].Err, kerr.RequestTimedOut) })
+}
+
+// explainProtected gives a POLICY_VIOLATION the message for which the response has no field.
+func explainProtected(ctx context.Context, a *admin.Client, results admin.Offsets) {
+	refused := slices.DeleteFunc(admin.SortedPartitions(results), func(tp storage.TopicPartition) bool { return !errors.Is(results[tp].Err, kerr.PolicyViolation) })
+	if len(refused) == 0 {
+		return
+	}
+	const key = config.ProtectedTopicsKey
+	pattern, err := a.ConfigValues(ctx, kmsg.ConfigResourceTypeBroker, key, []string{""}).Get("")
+	policy := topicpolicy.New(map[string]string{key: pattern})
+	for _, tp := range refused {
+		_, message := operation.CodeAndMessage(policy.CheckDeleteRecords(tp.Topic))
+		if err != nil {
+			message = new(fmt.Sprintf("topic %s is only compacted, belongs to a mirror, or is protected by %s, which the tool cannot read; "+
+				"a protected topic must first leave that pattern", tp.Topic, key))
+		}
+		if message != nil {
+			results.Set(tp, -1, admin.AnswerError(kerr.PolicyViolation.Code, message))
+		}
+	}
 }
 
 // explainUnconfirmed says what a leader has deleted although the request timed out, and whom it waits for.

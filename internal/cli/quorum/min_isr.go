@@ -92,7 +92,11 @@ func (f *features) minISR(ctx context.Context, id int32) (int, error) {
 // broker it shows only in the settings that a new topic would have; no topic is created.
 func (f *features) controllerMinISR(ctx context.Context) int {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.ValidateOnly, req.Topics = true, []kmsg.CreateTopicsRequestTopic{{Topic: "ottla-features-probe", NumPartitions: 1, ReplicationFactor: 1}}
+	req.ValidateOnly = true
+	// A rule for topics can refuse the first name. The others are exempt, and most clusters lack one of them.
+	for _, name := range []string{"ottla-features-probe", "__share_group_state", "__remote_log_metadata"} {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1})
+	}
 	resp, err := f.Ask(ctx, "createTopics", req)
 	if err != nil {
 		return 1

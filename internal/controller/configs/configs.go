@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/features"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/timeline"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -86,6 +87,7 @@ type Manager struct {
 	nodeID      int32
 	features    *features.Manager
 	checkExists func(Resource) error
+	policy      topicpolicy.Cache
 
 	byResource timeline.Map[Resource, timeline.Map[string, string]] // no entry for a resource without settings
 }

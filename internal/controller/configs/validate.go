@@ -76,7 +76,7 @@ func (m *Manager) validateRecord(r *metadata.ConfigRecord, cordonedDirs string, 
 	case r.Value != nil && len(*r.Value) > maxValueBytes:
 		return invalid(res, "the value of %s has %d bytes; use at most %d", r.Name, len(*r.Value), maxValueBytes)
 	}
-	return nil
+	return validatePolicySetting(r)
 }
 
 // isSubset reports whether every item of the comma-separated list is also in superset.

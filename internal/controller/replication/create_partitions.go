@@ -6,6 +6,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // CreatePartitions returns the records that add partitions to topics. Topics succeed or fail
@@ -27,6 +28,10 @@ func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCre
 			continue
 		}
 		added, err := m.addPartitions(t)
+		if err == nil {
+			replicas := len(added[0].Record.(*metadata.PartitionRecord).Replicas)
+			err = m.configs.Policy().CheckGrowth(topicpolicy.Topic{Name: t.Name, Partitions: int(t.Count), Replicas: replicas})
+		}
 		if err == nil {
 			err = charge(len(added))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/registration"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -50,6 +51,9 @@ func (m *Manager) CreateTopics(req *protocol.CreateTopicsRequest, principal stri
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		records, result, err := m.createTopic(t, forwarded)
+		if err == nil {
+			err = m.checkRules(t, &result)
+		}
 		if err == nil {
 			err = charge(int(result.NumPartitions))
 		}
@@ -144,6 +148,16 @@ func (m *Manager) createTopic(t *creatableTopic,
 	result.NumPartitions, result.ReplicationFactor = int32(len(partitions)), int16(len(partitions[0].Replicas))
 	result.Configs = m.configs.DescribeNewTopic(alterations)
 	return records, result, nil
+}
+
+// checkRules judges a valid new topic by the cluster's rules. result has the counts with their defaults applied.
+func (m *Manager) checkRules(t *creatableTopic, result *createTopicResult) error {
+	settings := map[string]string{}
+	for _, c := range t.Configs {
+		settings[c.Name] = *c.Value
+	}
+	topic := topicpolicy.Topic{Name: t.Name, Partitions: int(result.NumPartitions), Replicas: int(result.ReplicationFactor)}
+	return m.configs.Policy().CheckCreation(topic, settings)
 }
 
 func (m *Manager) checkNewName(name string) error {

@@ -21,7 +21,11 @@ func (m *Manager) DeleteTopics(requested []protocol.DeleteTopicsRequestDeleteTop
 	}
 	var deleted []*Topic
 	for _, t := range m.resolveDeletions(requested, addResult) {
-		if err := charge(t.partitions.Len()); err != nil {
+		err := m.configs.Policy().CheckDeleteTopic(t.Name)
+		if err == nil {
+			err = charge(t.partitions.Len())
+		}
+		if err != nil {
 			addResult(&t.Name, t.ID, err)
 			continue
 		}

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -20,8 +22,17 @@ func (m *Manager) CreateMirrorTopic(name string, partitions int32, factor int16,
 		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: s.Key, Value: s.Value})
 	}
 	records, result, err := m.createTopic(&t, true /* forwarded */)
-	return records, result.TopicId, err
+	if err != nil {
+		return nil, uuid.Zero, err
+	}
+	t.Configs = slices.DeleteFunc(t.Configs, func(c protocol.CreateTopicsRequestCreatableTopicConfig) bool {
+		return slices.Contains(provisionalSettings, c.Name)
+	})
+	return records, result.TopicId, m.checkRules(&t, &result)
 }
+
+// provisionalSettings are unlimited while a mirror or a restore copies a topic, so no range judges them.
+var provisionalSettings = []string{"retention.ms", "retention.bytes", "delete.retention.ms"}
 
 // ChangeMirrorTopic returns the records that change a mirror topic's settings, and that raise its
 // partition count unless that is 0.

@@ -46,6 +46,9 @@ type Plan struct {
 	ACLs      *PlannedACLs   `json:"acls,omitempty"` // nil unless the mirror copies them
 	// AcceptsDamage repeats the definition's. A broker of 0.6.0 does not store it.
 	AcceptsDamage bool `json:"acceptsDamage,omitempty"`
+	// TopicPolicy has the cluster's settings that protect topics and give them rules. A restore needs
+	// them to foresee its last steps, and its user may lack the right to read settings.
+	TopicPolicy map[string]string `json:"topicPolicy,omitempty"`
 }
 
 // PlannedACLs counts the ACLs that a mirror needs here, and those of the source that none of them stands
