@@ -57,6 +57,8 @@ type history struct {
 	unopened  int            // how often a disk error prevented opening the log
 	gaps      bool           // the producer state may cover missing batches
 	written   []record.Batch // the contents before the last crash, with the batches that it lost
+	// unrecovered has the segment files as the last recovery found them.
+	unrecovered [][]byte
 
 	openCrashes float64 // the probability of a power failure during opening
 	calm        bool    // only the caller causes crashes
@@ -324,6 +326,7 @@ func (h *history) reopen() (crashed bool) {
 	for h.broken == nil {
 		h.ending = false
 		h.node = h.node.Restart()
+		h.noteSegments()
 		if h.w.Workload.Chance(h.openCrashes) {
 			h.endAfter(1 + h.w.Workload.IntN(60))
 		}
@@ -439,14 +442,16 @@ func (h *history) fits(got, content []record.Batch, first int64) ([]record.Batch
 	h.gaps = false
 	var kept []record.Batch
 	for _, g := range got {
-		for i < len(content) && !bytes.Equal(g, content[i]) &&
+		isSame := func() bool { return bytes.Equal(g, content[i]) || (i >= h.flushed && h.hasUnseenOffset(g, content[i])) }
+		for i < len(content) && !isSame() &&
 			(content[i].LastOffset() < h.start || i >= h.flushed && h.mayLack(g)) {
 			h.gaps = true // stop here: the producer state covers missing batches
 			i++
 		}
-		if i == len(content) || !bytes.Equal(g, content[i]) {
+		if i == len(content) || !isSame() {
 			return nil, false
 		}
+		h.gaps = h.gaps || g.BaseOffset() != content[i].BaseOffset()
 		kept = append(kept, g)
 		i++
 	}
