@@ -27,11 +27,12 @@ import (
 // transactions. The test writes the transaction markers itself.
 type tableRun struct {
 	*WorkloadRun
-	t        *testing.T
-	topic    string // WorkloadTopic unless a test sets it
-	sequence int32
-	serial   int
-	warnings []string // the lines of level WARN and above, with their attributes
+	t         *testing.T
+	topic     string // WorkloadTopic unless a test sets it
+	sequence  int32
+	serial    int
+	warnings  []string // the lines of level WARN and above, with their attributes
+	refetches int      // truncations at a possible hole
 }
 
 const tableProducer = 7
@@ -61,6 +62,9 @@ func newTableRun(t *testing.T, seed uint64, topicConfigs []string, settings ...s
 }
 
 func (r *tableRun) noteWarning(line slog.Record) {
+	if line.Level == slog.LevelInfo && strings.Contains(fmt.Sprint(AttrsOf(line)), "may have left a hole") {
+		r.refetches++
+	}
 	if line.Level < slog.LevelWarn {
 		return
 	}

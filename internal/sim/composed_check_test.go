@@ -125,35 +125,25 @@ func (l *partitionLedger) segmentFiles(m *Member) []string {
 	})
 }
 
-// intactCopies returns the records that some replica holds, and will hold after its recovery. It leaves out
-// unfinished moves, whose segments may have reached the disk in any order.
+// intactCopies returns the records that some replica holds, and will hold after its recovery, also behind
+// a hole. It leaves out unfinished moves, whose segments may have reached the disk in any order.
 func (r *composedRun) intactCopies(l *partitionLedger) contents {
 	found, p := contents{}, r.state(l)
 	for _, m := range r.Brokers() {
 		if !p.HasReplica(m.ID) || slices.Contains(p.RemovingReplicas, m.ID) && l.reassignments > 1 || r.unregistered[m] {
 			continue
 		}
-		ends, broken := map[string]int64{}, map[string]bool{}
+		broken := map[string]bool{}
 		for _, name := range l.segmentFiles(m) {
 			dir, file := path.Split(name)
-			end, hasPredecessor := ends[dir]
-			followsGap := hasPredecessor && file != fmt.Sprintf("%020d.log", end) && (!r.plan.compacted || !r.isCompacted(m, l, end))
-			broken[dir] = broken[dir] || strings.HasSuffix(dir, "-future/") || followsGap && file > l.flushedTo[m]
+			broken[dir] = broken[dir] || strings.HasSuffix(dir, "-future/")
 			if data, err := m.Machine.Disk().ReadFile(name); err == nil && !broken[dir] {
-				next, intact := found.addBatches(data)
-				ends[dir], broken[dir] = next, !intact && file >= l.flushedTo[m]
+				_, intact := found.addBatches(data)
+				broken[dir] = !intact && file >= l.flushedTo[m]
 			}
 		}
 	}
 	return found
-}
-
-// isCompacted reports whether a gap that follows an offset must be the cleaner's, and not a crash's.
-func (r *composedRun) isCompacted(m *Member, l *partitionLedger, offset int64) bool {
-	if m.Node == nil || m.Node.Logs().Log(l.name()) == nil {
-		return false
-	}
-	return offset < m.Node.Logs().Log(l.name()).CompactionHistory().GapsTo
 }
 
 // excuseDestroyed runs after each fault that destroys data.
@@ -335,7 +325,7 @@ func (r *composedRun) checkRecords(l *partitionLedger) error {
 
 func (r *composedRun) readReplica(l *partitionLedger, m *Member) (contents, error) {
 	found := contents{}
-	for offset := m.Node.Logs().Log(l.name()).StartOffset(); ; {
+	for offset, began := m.Node.Logs().Log(l.name()).StartOffset(), r.Now(); ; {
 		req := FetchRequest(l.topic, l.index, offset)
 		req.MaxWaitMs = 0
 		resp, err := r.Request(m, req, 12)
@@ -343,6 +333,11 @@ func (r *composedRun) readReplica(l *partitionLedger, m *Member) (contents, erro
 			return nil, err
 		}
 		part := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
+		// The first reader of a gap makes the replica ask the others for it. Clients retry meanwhile.
+		if part.ErrorCode == kerr.OffsetNotAvailable.Code && r.Now()-began < 30*time.Second {
+			r.RunFor(RetryBackoff)
+			continue
+		}
 		next, _ := found.addBatches(part.Records)
 		if err := kerr.FromCode(part.ErrorCode); err != nil || next <= offset && offset < part.HighWatermark && len(part.Records) > 0 {
 			return nil, fmt.Errorf("invariant 17: read %s from %s at %d: %w", l, m.Name, offset, cmp.Or[error](err, kerr.CorruptMessage))

@@ -50,7 +50,7 @@ var composedFaults = []composedFault{
 }
 
 func allComposedFaults() []composedFault {
-	return slices.Concat(composedFaults, fileFaults, directoryFaults, copyFaults)
+	return slices.Concat(composedFaults, fileFaults, directoryFaults, copyFaults, holeFaults)
 }
 
 func faultNamed(name string) composedFault {

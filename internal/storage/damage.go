@@ -77,7 +77,12 @@ func (l *Log) ModifiedMs(s *segment.Segment) int64 {
 }
 
 // SetDamaged suspends or resumes compaction, which would hide missing records among its own gaps.
-func (l *Log) SetDamaged(damaged bool) { l.health.damaged.Store(damaged) }
+func (l *Log) SetDamaged(damaged bool) {
+	l.health.damaged.Store(damaged)
+	if !damaged {
+		l.holes.damagedBelow.Store(0)
+	}
+}
 
 // IsDamaged reports whether the log has damage that another replica may still repair.
 func (l *Log) IsDamaged() bool { return l.health.damaged.Load() }

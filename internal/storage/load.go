@@ -120,6 +120,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		l.producers.state.Release()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
 	}
+	l.checkInvariants(stepLoad)
 	l.host.ends, l.endSlot = o.Ends, o.Ends.Attach(o.Dir, l.views.published.end, l.EpochAt)
 	return l, nil
 }
@@ -184,7 +185,8 @@ func (ld *loader) run() error {
 	}
 	ld.setStart()
 	ld.loadCompactionHistory()
-	if err := ld.loadCompactedSource(); err != nil {
+	ld.loadCompactedSource()
+	if err := ld.loadPossibleHoles(); err != nil {
 		return err
 	}
 	l.epochs.TruncateEnd(ld.logEnd)

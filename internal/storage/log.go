@@ -20,7 +20,7 @@ import (
 // Log is Kafka's UnifiedLog: the log of one partition, stored as segments in one directory.
 //
 // Invariants: log start offset <= high watermark <= log end offset, and recovery point <= log end
-// offset.
+// offset. invariants.go checks these and more.
 //
 // Its state is grouped by subject, and each group says which lock guards it. The locks are taken in the
 // order cleaning.mu, flushing.mu, mu, views.mu.
@@ -54,6 +54,7 @@ type Log struct {
 	removals   removalState   // truncate.go
 	cleaning   cleaningState  // rewrite.go
 	compacted  compactedState // compaction_history.go
+	holes      holeState      // possible_hole.go
 	tier       tierState      // tiered.go
 	loaded     loadResult     // load.go
 	health     healthState    // log_close.go

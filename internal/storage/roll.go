@@ -127,6 +127,7 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	v.segments, v.size = append(slices.Clip(v.segments), next), 0
 	l.tail.Drop() // a read ends with its segment, as in Kafka
 	l.publish(v)
+	l.checkInvariants(stepRoll)
 	l.logger.Debug("Rolled segment", "partition", l.tp, "baseOffset", base)
 	// Flush the old segment and the snapshot in the background. The metadata log, the only one with
 	// keepIndexes, is flushed by raft instead.

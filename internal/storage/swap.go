@@ -85,7 +85,11 @@ func (l *Log) swapIn(s *segment.Segment, old []*segment.Segment) error {
 	if err := l.removeSegments(old); err != nil {
 		return err
 	}
-	return l.removeSnapshots(func(o int64) bool {
+	err := l.removeSnapshots(func(o int64) bool {
 		return slices.ContainsFunc(old[1:], func(s *segment.Segment) bool { return s.Base == o })
 	})
+	if err == nil {
+		l.checkInvariants(stepSwap)
+	}
+	return err
 }

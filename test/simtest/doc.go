@@ -9,6 +9,9 @@ package simtest
 import (
 	"runtime/debug"
 	"testing"
+
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // Main is the TestMain of such tests. A simulated world is small and makes much garbage, so at the default the GC
@@ -16,5 +19,8 @@ import (
 func Main(m *testing.M) {
 	debug.SetGCPercent(600)
 	debug.SetMemoryLimit(700 << 20)
+	if !storagetest.RunsBenchmarks() {
+		storage.EnableInvariantChecks()
+	}
 	m.Run()
 }

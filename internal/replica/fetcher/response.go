@@ -54,6 +54,8 @@ func (f *fetcher) handlePartition(p *fetched) {
 	state, data := p.state, p.data
 	err, recordBytes := kerr.FromCode(data.ErrorCode), len(data.Records)
 	switch {
+	case state.position.IsAtHole && (errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.OffsetMovedToTieredStorage)):
+		err = state.p.SettleHole(state.leaderEpoch, data)
 	case f.needsRebuild(state, err):
 		f.rebuild(state)
 		return

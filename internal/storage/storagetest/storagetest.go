@@ -1,6 +1,7 @@
 package storagetest
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"testing"
@@ -43,4 +44,10 @@ func NodeSettings(t testing.TB) *config.Node {
 // TopicSettings gives every topic the node's defaults.
 func TopicSettings(n *config.Node) func(string) config.Topic {
 	return func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: n}} }
+}
+
+// RunsBenchmarks reports whether the test binary was started with -bench. A TestMain then leaves out checks that cost time.
+func RunsBenchmarks() bool {
+	flag.Parse()
+	return flag.Lookup("test.bench").Value.String() != ""
 }
