@@ -79,6 +79,10 @@ func TestTheGuideProtectsTopics(t *testing.T) {
 	r.c.Produce("orders", ottlatest.Record{})
 	r.write("rules.properties", rules)
 	r.write("all.json", `{"partitions": [{"topic": "orders", "partition": 0, "offset": -1}]}`)
+	r.expect("ottla configs --alter --broker-defaults --add-config ottla.topic.protected.regex=audit-*", "for any text, write .*")
+	if r.try(`ottla configs --alter --broker-defaults --add-config ottla.topic.protected.regex=audit-.*|log\d*`, "Warning") == nil {
+		t.Error("a pattern without a wildcard has drawn the warning")
+	}
 	r.expect(protect, "Completed")
 	r.expect(apply, "Completed")
 	r.awaitSetting("ottla.topic.policy.name.regex=")

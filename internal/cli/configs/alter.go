@@ -128,6 +128,9 @@ func outsideBrackets(text string, separator byte) []string {
 	return append(parts, text[begin:])
 }
 
+// wildcard finds the * of a pattern such as audit-*, which is valid, but does not match audit-eu.
+var wildcard = regexp.MustCompile(`(^|[^\\])[\w-]\*`)
+
 // alterResource changes settings of a topic, a broker, its loggers, a group or a subscription to metrics.
 func (t *configs) alterResource(ctx context.Context, added map[string]string, deleted []string) error {
 	kind, name := t.types[0], t.names[0]
@@ -152,6 +155,9 @@ func (t *configs) alterResource(ctx context.Context, added map[string]string, de
 		// A broker stores any key. This is no error, because the broker may be newer than the tool.
 		if kind == entityBrokers && config.IsMisspelledOwn(key) {
 			fmt.Fprintf(t.Err, "Warning: %s\n", config.UnknownSetting(key))
+		}
+		if slices.Contains(config.TopicPolicyKeys[:], key) && wildcard.MatchString(added[key]) {
+			fmt.Fprintf(t.Err, "Warning: %s is a regular expression, in which * repeats the character before it; for any text, write .*\n", key)
 		}
 	}
 	return t.alterOne(ctx, kind, name, changes)
