@@ -84,6 +84,10 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	}
 	resp.ClusterId = &b.clusterID
 	resp.ControllerId = b.randomUnfencedBroker(img)
+	if ctx.Flow != nil && ctx.Flow.HasTurn() {
+		respond(resp) // a client that reaches a new leader too early retries
+		return
+	}
 	b.newLeaders.whenReady(len(resp.Topics), func(i int) *string { return resp.Topics[i].Name }, func() { respond(resp) })
 }
 

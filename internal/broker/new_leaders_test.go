@@ -130,3 +130,24 @@ func TestAStartEndsAfterTheReplicasHaveAppliedTheUnfencing(t *testing.T) {
 		t.Errorf("unfenced: %t, started: %t", checked, n.started)
 	}
 }
+
+// turnHolder is the connection of a request that holds room for a large response.
+type turnHolder struct{ rpc.Flow }
+
+func (turnHolder) HasTurn() bool { return true }
+
+// Other clients wait for that room, although they ask for other topics.
+func TestTheHolderOfATurnDoesNotWaitForANewLeader(t *testing.T) {
+	n := runNode(t)
+	var isPrompt []bool
+	n.broker.replicaPublisher = slowReplicas{n.told, func() {
+		hasResponded := false
+		ctx := &rpc.Context{APIVersion: 7, Listener: "PLAINTEXT", Flow: turnHolder{}}
+		n.broker.Metadata(ctx, metadataRequestFor("new"), func(*protocol.MetadataResponse) { hasResponded = true })
+		isPrompt = append(isPrompt, hasResponded)
+	}}
+	n.createTopic("new", 1)
+	if !slices.Equal(isPrompt, []bool{true}) {
+		t.Errorf("responded at once: %v", isPrompt)
+	}
+}

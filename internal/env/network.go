@@ -61,12 +61,24 @@ type Conn interface {
 	// any number of Pause calls.
 	Pause()
 	Resume()
+	// AllowOnly stops the delivery of messages at the first request of another API, until the next call
+	// allows that API or AnyAPI. It is independent of Pause.
+	AllowOnly(apiKey int16)
 	SetMaxMessage(bytes int)
 	// LastProgress returns the monotonic time at which a part of a large inbound frame last arrived,
 	// or 0. It tells a slow transfer from a silent peer.
 	LastProgress() time.Duration
 	LocalAddr() string
 	RemoteAddr() string
+}
+
+// AnyAPI lifts the restriction of Conn.AllowOnly.
+const AnyAPI int16 = -1
+
+// IsAllowed reports whether a message may be delivered after AllowOnly(apiKey). The first two bytes of
+// a request are its API key.
+func IsAllowed(message []byte, apiKey int16) bool {
+	return apiKey == AnyAPI || (len(message) >= 2 && int16(binary.BigEndian.Uint16(message)) == apiKey)
 }
 
 // Handler receives the events of a connection. Calls for one connection are serialized and must not

@@ -1,6 +1,7 @@
 // Package server owns the listeners and connections of a node (Kafka's SocketServer). It parses
-// each request's header, finds the handler in the dispatch table (dispatch.go), starts a
-// connection's requests in order, and writes their responses in the same order. request.go has those steps.
+// each request's header, finds the handler in the dispatch table (dispatch.go), lets a
+// connection's requests take effect in their order (order.go), and writes their responses in the same order.
+// request.go has those steps.
 //
 // Called by node. A handler runs on the goroutine of its connection, and may respond from any
 // goroutine. The decoded request points into the buffer that it was read into (its frame). That

@@ -242,10 +242,10 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// Requests begin in order, before earlier ones are answered; answers come in order, whoever is ready first.
+// A node's requests begin in order, before earlier ones are answered; answers come in order, whoever is ready first.
 func TestOrder(t *testing.T) {
 	_, addr, h, _ := testServer(t, Options{})
-	p := dial(t, addr)
+	p := dialAsNode(t, addr)
 	for i, id := range []string{"a", "b", "c"} {
 		p.send(reqFrame(protocol.NewMetadataRequest(), 1, int32(i), id))
 	}
@@ -267,7 +267,7 @@ func TestOrder(t *testing.T) {
 // A client that sends and sends is not read any further than so many unanswered requests.
 func TestInFlightIsBounded(t *testing.T) {
 	_, addr, h, _ := testServer(t, Options{MaxInFlight: 4, MaxInFlightBytes: 1 << 20})
-	p := dial(t, addr)
+	p := dialAsNode(t, addr)
 	for i := range 20 {
 		p.send(reqFrame(protocol.NewMetadataRequest(), 1, int32(i), "x"))
 	}

@@ -232,6 +232,7 @@ func (deadConn) Send(o env.Outgoing) {
 func (deadConn) Close()             {}
 func (deadConn) Pause()             {}
 func (deadConn) Resume()            {}
+func (deadConn) AllowOnly(int16)    {}
 func (deadConn) SetMaxMessage(int)  {}
 func (deadConn) LocalAddr() string  { return "" }
 func (deadConn) RemoteAddr() string { return "" }

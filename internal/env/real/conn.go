@@ -62,13 +62,14 @@ type conn struct {
 	corks         int  // the number of Cork calls that have not had their Uncork
 	handlingSince time.Duration
 	paused        bool
-	backlogged    bool // queuedBytes exceeded maxQueuedBytes and has not halved since
+	allowedAPI    int16 // see AllowOnly
+	backlogged    bool  // queuedBytes exceeded maxQueuedBytes and has not halved since
 	closed        bool
 	reason        error // why the connection was closed
 }
 
 func newConn(e *Env, maxMessage int, idle time.Duration) *conn {
-	k := &conn{env: e, idleTimeout: idle}
+	k := &conn{env: e, idleTimeout: idle, allowedAPI: env.AnyAPI}
 	k.resumed.L = &k.mu
 	k.writer.closed = make(chan struct{})
 	k.maxMessage.Store(int64(maxMessage))
@@ -100,6 +101,13 @@ func (k *conn) Pause() {
 func (k *conn) Resume() {
 	k.mu.Lock()
 	k.paused = false
+	k.mu.Unlock()
+	k.resumed.Signal()
+}
+
+func (k *conn) AllowOnly(apiKey int16) {
+	k.mu.Lock()
+	k.allowedAPI = apiKey
 	k.mu.Unlock()
 	k.resumed.Signal()
 }
@@ -241,7 +249,7 @@ func (k *conn) read() error {
 			if frame == nil {
 				break
 			}
-			if !k.beginMessage() {
+			if !k.beginMessage(frame.B) {
 				frame.Release()
 				return nil
 			}
@@ -278,20 +286,21 @@ func (k *conn) isSmallDataFrame(frame []byte) bool {
 }
 
 // beginMessage waits until the handler may run. It returns false if the connection is closed.
-func (k *conn) beginMessage() bool {
+func (k *conn) beginMessage(frame []byte) bool {
 	now := k.env.Monotonic()
 	k.lastActive.Store(int64(now))
 	k.env.directWrites.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.awaitResume()
+	k.awaitResume(frame)
 	k.handling, k.handlingSince = true, now
 	return !k.closed
 }
 
-// awaitResume blocks the reader while the connection is paused or backlogged. The caller holds mu.
-func (k *conn) awaitResume() {
-	for (k.paused || k.backlogged) && !k.closed {
+// awaitResume blocks the reader while the connection is paused or backlogged, or the next frame's API is not
+// allowed. The caller holds mu.
+func (k *conn) awaitResume(frame []byte) {
+	for (k.paused || k.backlogged || !env.IsAllowed(frame, k.allowedAPI)) && !k.closed {
 		k.startWriting()
 		k.resumed.Wait()
 	}

@@ -32,10 +32,10 @@ func (k *conn) passGate(gate env.Gate) bool {
 // then allocates it. It returns false if the connection is closed. A paused connection first waits
 // to be resumed, so that it does not hold memory for a frame that it cannot deliver.
 func (k *conn) reserve() bool {
-	k.mu.Lock()
-	k.awaitResume()
-	k.mu.Unlock()
 	r := &k.reader
+	k.mu.Lock()
+	k.awaitResume(r.frame.B)
+	k.mu.Unlock()
 	// The first two bytes of a request are its API key.
 	if !k.ticket.Reserve(r.size, int16(binary.BigEndian.Uint16(r.frame.B))) {
 		return false

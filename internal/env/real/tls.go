@@ -33,7 +33,7 @@ func (k *conn) handshake(timeout time.Duration, turns *handshakeTurns) bool {
 		return true
 	}
 	k.mu.Lock()
-	k.awaitResume()
+	k.awaitResume(nil)
 	k.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(timeout, defaultDialTimeout))
 	defer cancel()

@@ -45,6 +45,7 @@ type conn struct {
 	writeScheduled bool
 	closedLocally  bool // Close was called, so no further frame is transmitted
 	paused         bool
+	allowedAPI     int16    // see AllowOnly
 	blackholed     bool     // frames from this end are dropped silently; see World.Blackhole
 	inbox          []*frame // frames that have arrived and wait for delivery
 	drainScheduled bool
@@ -83,7 +84,7 @@ func (f *frame) release() {
 
 func (w *World) newConn(node *Node, maxMessage int, idle time.Duration) *conn {
 	w.nextConn++
-	c := &conn{node: node, id: w.nextConn, maxMessage: maxMessage, idle: idle, lastActive: w.Now()}
+	c := &conn{node: node, id: w.nextConn, maxMessage: maxMessage, idle: idle, lastActive: w.Now(), allowedAPI: env.AnyAPI}
 	if !node.dead {
 		node.conns[c.id] = c
 	}
@@ -100,6 +101,16 @@ func (c *conn) LastProgress() time.Duration { return c.lastProgress }
 func (c *conn) Resume() {
 	c.paused = false
 	c.drain()
+}
+
+func (c *conn) AllowOnly(apiKey int16) {
+	c.allowedAPI = apiKey
+	c.drain()
+}
+
+// holdsBack reports whether the next frame must wait. As on a real socket, the end of the stream does not.
+func (c *conn) holdsBack(f *frame) bool {
+	return f.buf != nil && (c.paused || !env.IsAllowed(f.buf.B, c.allowedAPI))
 }
 
 func (c *conn) name() string { return c.local + ">" + c.remote }
@@ -296,7 +307,7 @@ func (c *conn) arrive(f *frame) {
 
 // drain delivers the inbox, one frame per event.
 func (c *conn) drain() {
-	if c.drainScheduled || c.paused || len(c.inbox) == 0 || c.handler == nil || c.state != open {
+	if c.drainScheduled || len(c.inbox) == 0 || c.holdsBack(c.inbox[0]) || c.handler == nil || c.state != open {
 		return
 	}
 	c.drainScheduled = true
@@ -309,7 +320,7 @@ func (c *conn) drain() {
 	}
 	c.node.w.schedule(max(c.stalledUntil-c.node.w.Now(), 0), c.node, "deliver", description, func() {
 		c.drainScheduled = false
-		if c.paused || c.state != open || c.closedLocally {
+		if c.state != open || c.closedLocally || c.holdsBack(f) {
 			return
 		}
 		if !c.reserveMemory(f) {

@@ -140,18 +140,7 @@ func (a *Account) Close() {
 	a.gate.c.remove(a)
 }
 
-// Signal ends one wait of a connection's reader.
-type Signal struct{ sent chan struct{} }
-
-// NewSignal returns a Signal that has not been sent.
-func NewSignal() *Signal { return &Signal{make(chan struct{})} }
-
-// Send may be called once, from any goroutine.
-func (s *Signal) Send() { close(s.sent) }
-
-// Await blocks the connection's reader until s is sent. It returns false if the connection closed first.
-func (a *Account) Await(s *Signal) bool { return a.await(s.sent) }
-
+// await blocks the connection's reader until done is closed. It returns false if the connection closed first.
 func (a *Account) await(done <-chan struct{}) bool {
 	a.conn.Flush()
 	select {
