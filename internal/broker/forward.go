@@ -24,8 +24,8 @@ func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 			resp = ErrorResponse(req, kerr.UnknownServerError)
 		case err != nil:
 			resp = ErrorResponse(req, kerr.RequestTimedOut)
-		case !asksForChange(req):
-		case highWatermark >= 0 || mayHaveChanged(resp):
+		case !channel.AsksForChange(req):
+		case highWatermark >= 0 || channel.MayHaveChanged(resp):
 			b.relayWhenApplied(highWatermark, func() { respond(resp) })
 			return
 		}

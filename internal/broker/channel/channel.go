@@ -3,6 +3,7 @@ package channel
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -60,7 +61,7 @@ type Options struct {
 // Manager is the Sender of a real node (Kafka's NodeToControllerChannelManager). It calls the
 // active controller directly if that runs in this process, and over one connection otherwise. A
 // request waits while there is no active controller, and is retried after NOT_CONTROLLER or a
-// network error. Only functions that run on its env.Queue access its state.
+// network error. Forwarded changes keep their order (order.go). Only functions that run on its env.Queue access its state.
 type Manager struct {
 	Options
 	env        env.Env
@@ -68,14 +69,16 @@ type Manager struct {
 	leader     raft.LeaderAndEpoch
 	client     *rpc.Client
 	lastClient *rpc.Client // stays when client is closed
-	waiting    []*request  // requests that wait for an active controller or for a retry
-	retryTimer env.Timer   // set while a retry is scheduled
+	waiting    []*request  // requests other than changes that wait for an active controller or for a retry
+	changes    changeQueue
+	retryTimer env.Timer // set while a retry is scheduled
 }
 
 // request is a request that has not completed yet.
 type request struct {
 	ctx       rpc.Context
 	forwarded bool // sent on behalf of a client
+	isChange  bool // forwarded, and able to change the metadata
 	req       protocol.Request
 	version   int16
 	deadline  time.Duration
@@ -107,6 +110,7 @@ func (m *Manager) Forward(ctx *rpc.Context, req protocol.Request, done func(prot
 func (m *Manager) enqueue(ctx *rpc.Context, r *request) {
 	if ctx != nil {
 		r.ctx, r.forwarded = *ctx, true
+		r.isChange = AsksForChange(r.req)
 	} else {
 		r.ctx = rpc.Context{ClientID: m.ClientID, Principal: "User:ANONYMOUS"}
 	}
@@ -114,14 +118,19 @@ func (m *Manager) enqueue(ctx *rpc.Context, r *request) {
 	m.queue.Post("send", func() {
 		r.deadline = m.env.Monotonic() + m.Timeout
 		r.timer = m.queue.After(m.Timeout, "request timeout", func() { m.finish(r, nil, ErrNoController) })
-		m.attemptSend(r)
+		if r.isChange {
+			m.changes.requests = append(m.changes.requests, r)
+			m.sendChanges()
+		} else {
+			m.attemptSend(r)
+		}
 	})
 }
 
 // Close fails the waiting requests and closes the connection. Later responses are dropped.
 func (m *Manager) Close() {
 	m.queue.Post("close", func() {
-		for _, r := range m.waiting {
+		for _, r := range slices.Concat(m.waiting, m.changes.requests[m.changes.sent:]) {
 			m.finish(r, nil, ErrNoController)
 		}
 		m.waiting, m.KeepOpen = nil, false
@@ -135,6 +144,9 @@ func (m *Manager) finish(r *request, resp protocol.Response, err error) {
 		return
 	}
 	r.timer.Stop()
+	if r.isChange {
+		m.removeChange(r)
+	}
 	done := r.done
 	r.done = nil
 	done(resp, err)
@@ -154,7 +166,7 @@ func (m *Manager) attemptSend(r *request) {
 	}
 	switch {
 	case r.done == nil: // the request has timed out meanwhile
-	case m.leader.LeaderID == raft.NoNode:
+	case !m.knowsController():
 		m.waiting = append(m.waiting, r)
 	case m.leader.LeaderID == m.NodeID && m.Local != nil:
 		if !m.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, -1, nil) }) {
@@ -165,6 +177,8 @@ func (m *Manager) attemptSend(r *request) {
 		m.send(r, onResponse)
 	}
 }
+
+func (m *Manager) knowsController() bool { return m.leader.LeaderID != raft.NoNode }
 
 func (m *Manager) ensureClient() {
 	if m.client == nil {
@@ -209,32 +223,42 @@ func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response
 	case r.done == nil || attempt != r.attempt: // the response is too late; drop it
 	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
 		m.finish(r, nil, err)
-	case (err != nil || IsNotController(resp)) && r.sentTo != m.leader:
-		m.attemptSend(r) // a new controller was elected meanwhile
 	case err != nil || IsNotController(resp):
-		m.retryLater(r)
+		m.retry(r)
 	default:
+		if r.isChange && r.sentTo == m.leader && MayHaveChanged(resp) {
+			m.changes.isAccepting = true
+		}
 		m.finish(r, resp, nil)
 	}
 }
 
-// retryLater keeps a request in c.waiting until the leader changes or retryDelay has passed.
-func (m *Manager) retryLater(r *request) {
-	m.waiting = append(m.waiting, r)
-	if m.retryTimer == nil {
-		m.retryTimer = m.queue.After(retryDelay, "retry", func() {
-			m.retryTimer = nil
-			m.retryWaiting()
-		})
+// retry sends a request again when the leader has changed, or retryDelay has passed.
+func (m *Manager) retry(r *request) {
+	if r.isChange {
+		m.withdrawChanges(r)
+	} else {
+		m.waiting = append(m.waiting, r)
+	}
+	switch {
+	case r.sentTo != m.leader: // a new controller was elected meanwhile
+		m.retryWaiting()
+	case m.retryTimer == nil:
+		m.retryTimer = m.queue.After(retryDelay, "retry", m.retryWaiting)
 	}
 }
 
 func (m *Manager) retryWaiting() {
+	if m.retryTimer != nil {
+		m.retryTimer.Stop()
+		m.retryTimer = nil
+	}
 	waiting := m.waiting
 	m.waiting = nil
 	for _, r := range waiting {
 		m.attemptSend(r)
 	}
+	m.sendChanges()
 }
 
 func (m *Manager) disconnect() {
@@ -251,6 +275,7 @@ func (m *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
 		// belong to a new process, at a new address.
 		if l != m.leader {
 			m.disconnect()
+			m.changes.isAccepting = false
 			if m.OnDisconnect != nil && l.LeaderID != raft.NoNode {
 				m.OnDisconnect()
 			}

@@ -1,4 +1,4 @@
-package broker
+package channel
 
 import (
 	"slices"
@@ -7,8 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// asksForChange reports whether a forwarded request can change the metadata.
-func asksForChange(req protocol.Request) bool {
+// AsksForChange reports whether a forwarded request can change the metadata.
+func AsksForChange(req protocol.Request) bool {
 	switch r := req.(type) {
 	case *protocol.DescribeQuorumRequest, *protocol.ListPartitionReassignmentsRequest:
 		return false
@@ -28,8 +28,8 @@ func asksForChange(req protocol.Request) bool {
 	return true
 }
 
-// mayHaveChanged reports whether the controller has accepted any part of a forwarded request.
-func mayHaveChanged(resp protocol.Response) bool {
+// MayHaveChanged reports whether the controller has accepted any part of a forwarded request.
+func MayHaveChanged(resp protocol.Response) bool {
 	switch r := resp.(type) {
 	case *protocol.CreateTopicsResponse:
 		return anyAccepted(r.Topics, func(t protocol.CreateTopicsResponseCreatableTopicResult) int16 { return t.ErrorCode })

@@ -1,0 +1,58 @@
+package channel
+
+import "slices"
+
+// The changes that a broker forwards take effect in the order of their arrival, also across a failover. For example, a
+// client gives up on setting retention.ms to 1000, and sets it back on a new connection. The first change must not come last.
+//
+// A controller handles a connection's requests in order, so changes may follow each other without waiting. But a
+// controller that is about to become active could refuse one change and accept the next. The channel therefore sends
+// one change at a time until the controller has accepted one. A refusal does not count, because a controller denies
+// and validates requests before it asks whether it is active.
+
+// changeQueue holds the forwarded changes that have not completed.
+type changeQueue struct {
+	requests []*request // in the order of their arrival
+	sent     int        // requests[:sent] are in flight
+	// isAccepting means that the current controller has accepted a change, and that none has failed since.
+	isAccepting bool
+}
+
+// sendChanges sends the changes whose turn has come.
+func (m *Manager) sendChanges() {
+	q := &m.changes
+	for m.knowsController() && q.sent < len(q.requests) && (q.isAccepting || (q.sent == 0 && m.retryTimer == nil)) {
+		r := q.requests[q.sent]
+		q.sent++
+		m.attemptSend(r)
+	}
+}
+
+// removeChange forgets a change that has completed, which may let the next one go.
+func (m *Manager) removeChange(r *request) {
+	q := &m.changes
+	i := slices.Index(q.requests, r)
+	q.requests = slices.Delete(q.requests, i, i+1)
+	if i < q.sent {
+		q.sent--
+	}
+	if q.sent < len(q.requests) {
+		m.queue.Post("send changes", m.sendChanges)
+	}
+}
+
+// withdrawChanges takes back a change that has failed, and those that were sent after it. It closes their connection,
+// so that none of them reaches the controller before the failed one has been sent again.
+func (m *Manager) withdrawChanges(failed *request) {
+	q := &m.changes
+	i := slices.Index(q.requests, failed)
+	later := q.requests[i+1 : q.sent]
+	for _, r := range later {
+		r.attempt++ // its response no longer counts
+	}
+	if len(later) > 0 && failed.sentTo == m.leader {
+		m.disconnect()
+	}
+	q.sent = i
+	q.isAccepting = false
+}
