@@ -27,9 +27,14 @@ func newEnvelopes(t *Targets) *envelopes {
 	if t.Controller == nil {
 		return nil
 	}
-	// Brokers forward the APIs whose handler in the dispatch table is forward. They also forward
-	// the APIs listed here, after checks of their own: config changes and delegation token
-	// requests.
+	return &envelopes{
+		forwardable: forwardableAPIs(), quorum: t.Quorum, send: WithAuthorization(channel.LocalController(t.Controller, t.Quorum)),
+	}
+}
+
+// forwardableAPIs returns the APIs whose handler in the dispatch table is forward, and those that a broker
+// forwards after checks of its own: config changes and delegation token requests.
+func forwardableAPIs() map[int16]bool {
 	forwarded := map[int16]bool{
 		protocol.KeyAlterConfigs: true, protocol.KeyIncrementalAlterConfigs: true,
 		protocol.KeyCreateDelegationToken: true, protocol.KeyRenewDelegationToken: true, protocol.KeyExpireDelegationToken: true,
@@ -39,7 +44,7 @@ func newEnvelopes(t *Targets) *envelopes {
 			forwarded[r.key] = true
 		}
 	}
-	return &envelopes{forwardable: forwarded, quorum: t.Quorum, send: WithAuthorization(channel.LocalController(t.Controller, t.Quorum))}
+	return forwarded
 }
 
 // Open handles Envelope, API key 58, version 0.
