@@ -44,4 +44,9 @@
 //     only replica fails no write.
 //  19. A replica in a failed directory leaves the ISR, unless it is the last member, and does not rejoin.
 //  20. A copy of a compacted log that has missed no deletion continues after any restart.
+//
+// The seeds that send requests without waiting verify these:
+//
+//  21. A connection's requests take effect as if they had been sent one at a time.
+//  22. The changes that one broker forwards take effect in the order of their arrival.
 package sim
