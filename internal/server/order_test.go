@@ -35,7 +35,8 @@ func serveAll(t *testing.T, n *sim.Node, addr string, kind Kind, o Options, h an
 	t.Helper()
 	o.KRaftVersion = func() int16 { return 1 }
 	o.Image = func() *image.Image { return image.Empty }
-	o.MaxRequest, o.MaxInFlight, o.MaxInFlightBytes = megabyte, 32, 8*megabyte
+	o.MaxRequest = megabyte
+	o.MaxInFlight, o.MaxInFlightBytes = 32, 8*megabyte
 	s := New(n, o)
 	if _, err := s.Listen("PLAINTEXT", addr, kind); err != nil {
 		t.Fatal(err)

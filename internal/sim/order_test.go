@@ -178,7 +178,8 @@ func plainWrite(a *Actor, topic string) versioned {
 // it, and none after it.
 func writesAndReads(a *Actor) {
 	poll := FetchRequest(recordsTopic, 0, 0)
-	poll.MaxWaitMs, poll.MinBytes, poll.Topics[0].Partitions[0].PartitionMaxBytes = 50, 1<<20, 1
+	poll.MaxWaitMs, poll.MinBytes = 50, 1<<20
+	poll.Topics[0].Partitions[0].PartitionMaxBytes = 1
 	latest := &protocol.ListOffsetsRequest{ReplicaId: -1, Topics: []protocol.ListOffsetsRequestListOffsetsTopic{
 		{Name: recordsTopic, Partitions: []protocol.ListOffsetsRequestListOffsetsPartition{{CurrentLeaderEpoch: -1, Timestamp: -1}}},
 	}}

@@ -231,7 +231,8 @@ func (s *sequence) writeInTransaction(version int16, baseSequence int32) step {
 
 func (s *sequence) commitInTransaction() step {
 	req := protocol.NewTxnOffsetCommitRequest()
-	req.TransactionalId, req.GroupId, req.ProducerId, req.ProducerEpoch = s.name, s.name, s.producerID, s.epoch
+	req.TransactionalId, req.GroupId = s.name, s.name
+	req.ProducerId, req.ProducerEpoch = s.producerID, s.epoch
 	req.Topics = []protocol.TxnOffsetCommitRequestTopic{
 		{Name: s.name, Partitions: []protocol.TxnOffsetCommitRequestPartition{{CommittedOffset: 7, CommittedLeaderEpoch: -1}}},
 	}

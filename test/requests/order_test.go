@@ -77,7 +77,8 @@ func startForSequences(t *testing.T) (s *transcript, frozen []*servertest.Server
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true",
 		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "transaction.state.log.min.isr=1",
 		"auto.create.topics.enable=false", "broker.session.timeout.ms=60000", "offsets.commit.timeout.ms=60000")
-	controller, leader, follower := run(t, controllers[0]), run(t, brokers[0]), run(t, brokers[1])
+	controller := run(t, controllers[0])
+	leader, follower := run(t, brokers[0]), run(t, brokers[1])
 	leader.eventually("both brokers", func() bool { return len(leader.metadata(9, metadataRequest(false)).Brokers) == 2 })
 	names := []string{"__consumer_offsets", "__transaction_state", "idle", "meanwhile"}
 	for i := range sequences {
