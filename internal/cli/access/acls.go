@@ -352,13 +352,6 @@ func (t *acls) add(ctx context.Context) error {
 	return t.change(ctx, fresh, t.create).Report(t.Client, "Added the ACLs of", "resource")
 }
 
-// change applies a function to all resources at once.
-func (t *acls) change(ctx context.Context, e *aclEntries, apply func(context.Context, aclResource, []aclEntry) error) admin.Results[aclResource, admin.Done] {
-	return admin.Singly(ctx, admin.ToAny[aclResource](t.Client, 1), e.resources, func(_ admin.Node, r aclResource) (admin.Done, error) {
-		return admin.Done{}, apply(ctx, r, e.of[r])
-	})
-}
-
 // indented are entries, one a line.
 func indented(list []aclEntry) string {
 	var text strings.Builder
@@ -366,24 +359,6 @@ func indented(list []aclEntry) string {
 		fmt.Fprintf(&text, "\t%s\n", e)
 	}
 	return text.String()
-}
-
-func (t *acls) create(ctx context.Context, r aclResource, list []aclEntry) error {
-	req := kmsg.NewPtrCreateACLsRequest()
-	for _, e := range list {
-		c := kmsg.NewCreateACLsRequestCreation()
-		c.ResourceType, c.ResourceName, c.ResourcePatternType = kmsg.ACLResourceType(r.kind), r.name, kmsg.ACLResourcePatternType(r.pattern)
-		c.Principal, c.Host, c.Operation, c.PermissionType = e.principal, e.host, kmsg.ACLOperation(e.operation), kmsg.ACLPermissionType(e.permission)
-		req.Creations = append(req.Creations, c)
-	}
-	answer, err := t.Ask(ctx, "createAcls", req)
-	if err != nil {
-		return err
-	}
-	for _, at := range answer.(*kmsg.CreateACLsResponse).Results {
-		err = cmp.Or(err, admin.AnswerError(at.ErrorCode, at.ErrorMessage))
-	}
-	return err
 }
 
 func (t *acls) remove(ctx context.Context) error {
@@ -412,31 +387,6 @@ func (t *acls) confirmed(question string) bool {
 	fmt.Fprintln(t.Out, question)
 	line, _ := t.replies.ReadString('\n')
 	return strings.EqualFold(strings.TrimRight(line, "\r\n"), "y")
-}
-
-// delete removes some entries of a resource, or all of them if list is empty.
-func (t *acls) delete(ctx context.Context, r aclResource, list []aclEntry) error {
-	req := kmsg.NewPtrDeleteACLsRequest()
-	filter := kmsg.NewDeleteACLsRequestFilter()
-	filter.ResourceType, filter.ResourceName, filter.ResourcePatternType = kmsg.ACLResourceType(r.kind), &r.name, kmsg.ACLResourcePatternType(r.pattern)
-	filter.Operation, filter.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	for _, e := range list {
-		one := filter
-		one.Principal, one.Host = &e.principal, &e.host
-		one.Operation, one.PermissionType = kmsg.ACLOperation(e.operation), kmsg.ACLPermissionType(e.permission)
-		req.Filters = append(req.Filters, one)
-	}
-	if len(list) == 0 {
-		req.Filters = append(req.Filters, filter)
-	}
-	answer, err := t.Ask(ctx, "deleteAcls", req)
-	if err != nil {
-		return err
-	}
-	for _, at := range answer.(*kmsg.DeleteACLsResponse).Results {
-		err = cmp.Or(err, admin.AnswerError(at.ErrorCode, at.ErrorMessage))
-	}
-	return err
 }
 
 func (t *acls) list(ctx context.Context) error {
