@@ -92,6 +92,11 @@ type ConfigChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
 // AlterConfigs changes the settings of resources.
 func (a *Client) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, changes map[string][]ConfigChange) Results[string, Done] {
 	route := a.configRoute(kind == kmsg.ConfigResourceTypeBrokerLogger || (kind == kmsg.ConfigResourceTypeBroker && !a.Controllers))
+	mostChanges := 1
+	for _, list := range changes {
+		mostChanges = max(mostChanges, len(list))
+	}
+	route.size = max(route.size, PartitionsPerRequest/mostChanges) // a connection's changes take a round trip each
 	return Each(ctx, route, slices.Sorted(maps.Keys(changes)), func(n Node, names []string, out Results[string, Done]) error {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		for _, name := range names {

@@ -207,7 +207,7 @@ func patternAdvice(expr string) string {
 
 // DeleteTopics deletes topics by name.
 func (a *Client) DeleteTopics(ctx context.Context, names []string) Results[string, Done] {
-	return Each(ctx, ToAny[string](a, ResourcesPerRequest), names, func(n Node, names []string, out Results[string, Done]) error {
+	return Each(ctx, ToAny[string](a, PartitionsPerRequest), names, func(n Node, names []string, out Results[string, Done]) error {
 		req := &kmsg.DeleteTopicsRequest{TimeoutMillis: 30000, TopicNames: names}
 		for _, name := range names {
 			req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})

@@ -340,7 +340,7 @@ func (t *topics) alter(ctx context.Context) error {
 		return err
 	}
 	const newPartitionsPerRequest = 10_000 // what a controller takes
-	size := max(1, min(admin.ResourcesPerRequest, newPartitionsPerRequest/int(max(topic.partitions, 1))))
+	size := max(1, min(admin.PartitionsPerRequest, newPartitionsPerRequest/int(max(topic.partitions, 1))))
 	return admin.Each(ctx, admin.ToAny[string](t.Client, size), names, func(n admin.Node, names []string, out admin.Results[string, admin.Done]) error {
 		req := &kmsg.CreatePartitionsRequest{TimeoutMillis: 30000}
 		for _, name := range names {
