@@ -12,7 +12,7 @@ type epochElection struct {
 	granted  []int32        // ids of the voters that granted the vote, sorted
 	rejected []int32        // ids of the voters that rejected it, sorted
 	inFlight map[int32]bool // voters with a request in flight
-	deadline deadline
+	timer    electionTimer
 }
 
 func (n *epochElection) majority() int { return n.voters.Len()/2 + 1 }
@@ -45,7 +45,7 @@ func (n *epochElection) undecidedVoters() []int32 {
 // newEpochElection starts a tally that already holds this node's vote for itself. If the voter with its
 // node id has another directory, that voter's vote is not this node's to give.
 func (q *Quorum) newEpochElection() epochElection {
-	n := epochElection{voters: q.voters(), inFlight: map[int32]bool{}, deadline: q.deadlineIn(q.randomElectionTimeout())}
+	n := epochElection{voters: q.voters(), inFlight: map[int32]bool{}, timer: q.newElectionTimer()}
 	n.recordVote(q.cfg.NodeID, n.voters.Contains(q.cfg.key()))
 	return n
 }
@@ -73,6 +73,6 @@ func (q *Quorum) enterCandidate(e quorumstate.Election) {
 		q.transitionToLeader(s)
 		return
 	}
-	q.armElectionTimeout(s.deadline)
+	q.armElectionTimeout(&s.timer)
 	q.sendVotes(&s.epochElection, asBindingVote)
 }

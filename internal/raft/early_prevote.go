@@ -99,6 +99,6 @@ func (q *Quorum) onEarlyPreVote(ev earlyPreVote) {
 		return
 	}
 	s := &prospectiveState{epochElection: q.newEpochElection(), early: &earlyRound{f.fetchDeadline}}
-	s.deadline = q.deadlineIn(min(max(f.fetchDeadline-q.env.Monotonic(), 0), q.earlyRoundTimeout()))
+	s.timer.length = min(max(f.fetchDeadline-q.env.Monotonic(), 0), q.earlyRoundTimeout())
 	q.enterProspective(s)
 }

@@ -260,7 +260,9 @@ func (q *Quorum) appendSnapshotChunk(f *followerState, p *protocol.FetchSnapshot
 	}
 	f.download = nil
 	q.raftLog.AddSnapshot(s.id)
-	return q.installSnapshot(s.id)
+	err = q.installSnapshot(s.id)
+	q.resetFetchTimeout(f)
+	return err
 }
 
 // installSnapshot replaces the log with a snapshot that is ahead of it.

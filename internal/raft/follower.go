@@ -63,11 +63,12 @@ func (q *Quorum) enterFollowerWithTimeout(e quorumstate.Election, endpoints []En
 	if q.isAboutToFound() {
 		q.giveUpFounding()
 	}
-	f := &followerState{fetchDeadline: q.env.Monotonic() + timeout}
+	f := &followerState{}
 	q.transition(f, e, endpoints, writeQuorumState)
 	if q.stopped {
 		return
 	}
+	f.fetchDeadline = q.env.Monotonic() + timeout
 	q.armFetchTimeout(f, timeout)
 	if q.cfg.Voter {
 		q.after(q.cfg.FetchTimeout, ownVoterEntryCheck{q.generation})
@@ -280,8 +281,8 @@ func (q *Quorum) retryBackoff(failures int) time.Duration {
 	return max(min(d, q.cfg.FetchTimeout/8), q.cfg.RetryBackoff)
 }
 
-// resetFetchTimeout runs after each successful response from the leader. It extends the fetch
-// deadline and clears the failure counts.
+// resetFetchTimeout runs after each successful response from the leader, and after the fsyncs that
+// the response has caused. It extends the fetch deadline and clears the failure counts.
 func (q *Quorum) resetFetchTimeout(f *followerState) {
 	q.logFollowing()
 	f.failures, f.discovery.failures = 0, 0
@@ -307,8 +308,9 @@ func (q *Quorum) applyFetchResponse(
 		if p.DivergingEpoch.EndOffset < 0 {
 			return fmt.Errorf("diverging epoch %d ends at offset %d", p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset)
 		}
+		err := q.truncateDiverged(raftlog.OffsetAndEpoch{Epoch: p.DivergingEpoch.Epoch, Offset: p.DivergingEpoch.EndOffset})
 		q.resetFetchTimeout(f)
-		return q.truncateDiverged(raftlog.OffsetAndEpoch{Epoch: p.DivergingEpoch.Epoch, Offset: p.DivergingEpoch.EndOffset})
+		return err
 	case p.SnapshotId.EndOffset >= 0:
 		if p.SnapshotId.Epoch < 0 {
 			return fmt.Errorf("snapshot at offset %d has epoch %d", p.SnapshotId.EndOffset, p.SnapshotId.Epoch)

@@ -49,7 +49,7 @@ func (q *Quorum) isAboutToFound() bool { return q.isFounder && q.raftLog.EndOffs
 func (q *Quorum) listenBeforeFounding() {
 	wait := q.cfg.FetchTimeout * 3 / 2
 	q.logger.Info("Listening for an existing quorum before founding one", "wait", wait)
-	q.enterUnattached(q.election, q.deadlineIn(wait))
+	q.enterUnattached(q.election, electionTimer{length: wait})
 }
 
 // admitSender applies the rules above to a request whose sender knows voter id with the directory dir. It

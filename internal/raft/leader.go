@@ -97,6 +97,10 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 	if q.stopped {
 		return
 	}
+	// The voters' election timeouts are running, so they hear of the leader before it writes its log.
+	for _, r := range l.voterStates {
+		q.sendBeginEpoch(l, r.key.ID)
+	}
 	b, err := codec.ControlBatch(l.epochStartOffset, e.Epoch, q.env.Now().UnixMilli(), q.epochStartMessages(l)...)
 	if err == nil {
 		err = q.raftLog.AppendAsLeader(b, q.election.Epoch)
@@ -115,11 +119,7 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 	q.accumulator.begin(q.election.Epoch, q.raftLog.EndOffset())
 	q.updateReplicas(l)
 	q.syncLeaderLog(l)
-	if !q.stopped {
-		for _, r := range l.voterStates {
-			q.sendBeginEpoch(l, r.key.ID)
-		}
-	}
+	l.lastMajorityAt = q.env.Monotonic() // the leader could serve no fetch during its own writes
 }
 
 // armLeaderTimers starts the check-quorum and BeginQuorumEpoch timers, once there are other voters.

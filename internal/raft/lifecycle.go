@@ -28,7 +28,7 @@ func (q *Quorum) onStart() {
 		q.logger.Warn("The quorum-state file is behind the metadata log; check whether it was lost or restored",
 			"dir", q.raftLog.Dir(), "storedEpoch", e.Epoch, "logEpoch", lastLogEpoch)
 		e = quorumstate.Election{Epoch: lastLogEpoch, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
-		q.enterUnattached(e, q.deadlineIn(q.randomElectionTimeout()))
+		q.enterUnattached(e, q.newElectionTimer())
 	case e.LeaderID == q.cfg.NodeID:
 		// The node led this epoch before the restart and must not append in it again, so it
 		// resigns. With EarlyPreVote it names the other voters as its successors, which lets them
@@ -50,7 +50,7 @@ func (q *Quorum) onStart() {
 			q.logger.Debug("Starting unattached because the last leader is not in the voter set",
 				"leader", e.LeaderID, "voters", voters.IDs())
 		}
-		q.enterUnattached(e, q.deadlineIn(q.randomElectionTimeout()))
+		q.enterUnattached(e, q.newElectionTimer())
 	}
 	if q.stopped {
 		return

@@ -25,7 +25,7 @@ func (q *Quorum) enterProspective(s *prospectiveState) {
 		q.transitionToCandidate()
 		return
 	}
-	q.armElectionTimeout(s.deadline)
+	q.armElectionTimeout(&s.timer)
 	q.sendVotes(&s.epochElection, asPreVote)
 }
 

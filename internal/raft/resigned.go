@@ -9,7 +9,7 @@ import (
 // happens on request, when no majority fetches, and after a restart. The node appends nothing,
 // grants only pre-votes, and sends EndQuorumEpoch to the voters.
 type resignedState struct {
-	deadline            deadline
+	timer               electionTimer
 	preferredSuccessors []ReplicaKey   // longest log first
 	unackedVoters       []int32        // voters that have not acknowledged EndQuorumEpoch
 	inFlight            map[int32]bool // voters with an EndQuorumEpoch in flight
@@ -20,7 +20,7 @@ func (*resignedState) name() string { return "Resigned" }
 
 func (q *Quorum) newResigned(preferred []ReplicaKey) *resignedState {
 	s := &resignedState{
-		deadline: q.deadlineIn(q.randomElectionTimeout()), preferredSuccessors: preferred,
+		timer: q.newElectionTimer(), preferredSuccessors: preferred,
 		inFlight: map[int32]bool{}, down: map[int32]bool{},
 	}
 	s.unackedVoters = slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return id == q.cfg.NodeID })
@@ -44,7 +44,7 @@ func (q *Quorum) enterResigned(s *resignedState, durable bool) {
 	if q.stopped {
 		return
 	}
-	q.armElectionTimeout(s.deadline)
+	q.armElectionTimeout(&s.timer)
 	q.sendEndEpoch(s)
 }
 

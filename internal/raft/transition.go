@@ -22,12 +22,17 @@ const (
 
 // transition enters the next state. If durable is set, it first writes e to the quorum-state file,
 // so that no other node can observe a vote or an epoch that a crash would undo. A transition to
-// Prospective or Resigned changes neither, and so does not need the write.
+// Prospective or Resigned changes neither, and so does not need the write. Nor does one that keeps
+// what this process has already written, as after a lost pre-vote.
+//
+// The write takes two fsyncs. A caller starts a new timeout only afterwards, so that a slow disk
+// does not use up the time that the other nodes have to respond.
 func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endpoint, durable bool) {
 	if q.stopped {
 		return
 	}
-	if durable {
+	isStored := q.started && e == q.election
+	if durable && !isStored {
 		latest := q.history.Latest()
 		if err := quorumstate.Write(q.env.FS(), q.raftLog.Dir(), e, latest.KRaftVersion, latest.Voters); err != nil {
 			q.fault(err)
@@ -67,21 +72,32 @@ func (q *Quorum) randomElectionTimeout() time.Duration {
 	return duration.Millis(ms + q.env.Rand().IntN(ms))
 }
 
-// deadline is the time, on the monotonic clock, at which an election timeout expires.
-type deadline time.Duration
+// electionTimer is an election timeout. A new one starts once the node has entered its state, and a
+// running one keeps its deadline when it passes to the next state.
+type electionTimer struct {
+	length    time.Duration
+	isRunning bool
+	deadline  time.Duration // on the monotonic clock
+}
 
-func (q *Quorum) deadlineIn(d time.Duration) deadline { return deadline(q.env.Monotonic() + d) }
+func (q *Quorum) newElectionTimer() electionTimer {
+	return electionTimer{length: q.randomElectionTimeout()}
+}
 
-func (q *Quorum) remaining(d deadline) time.Duration {
-	return max(time.Duration(d)-q.env.Monotonic(), 0)
+func (t *electionTimer) start(now time.Duration) {
+	if !t.isRunning {
+		t.isRunning, t.deadline = true, now+t.length
+	}
 }
 
 type electionTimeout struct{ generation uint64 }
 
 func (electionTimeout) event() string { return "election-timeout" }
 
-func (q *Quorum) armElectionTimeout(d deadline) {
-	q.after(q.remaining(d), electionTimeout{q.generation})
+func (q *Quorum) armElectionTimeout(t *electionTimer) {
+	now := q.env.Monotonic()
+	t.start(now)
+	q.after(max(t.deadline-now, 0), electionTimeout{q.generation})
 }
 
 // onElectionTimeout leaves a state that has not produced a leader in time.

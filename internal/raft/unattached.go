@@ -6,7 +6,7 @@ import "github.com/ottla-io/ottla/internal/raft/quorumstate"
 // looks for one among the bootstrap servers, and a voter starts a pre-vote when its election
 // timeout expires. It may have voted in this epoch.
 type unattachedState struct {
-	deadline deadline
+	timer electionTimer
 	discovery
 }
 
@@ -15,42 +15,47 @@ func (*unattachedState) name() string { return "Unattached" }
 // transitionToUnattached enters an epoch whose leader is unknown or has no known endpoint. A vote
 // in the same epoch is kept.
 func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
-	d := q.deadlineIn(q.randomElectionTimeout())
-	// If an election timeout is already running, keep its deadline. Otherwise a candidate that
-	// cannot win could postpone this node's own election forever, by raising the epoch again and
-	// again.
-	switch s := q.state.(type) {
-	case *unattachedState:
-		if q.started {
-			d = s.deadline
-		}
-	case *candidateState:
-		d = s.deadline
-	case *resignedState:
-		d = s.deadline
-	case *prospectiveState:
-		// The deadline is kept unless the pre-vote is already lost, or began before the fetch
-		// timeout had expired.
-		if !s.lost() && s.early == nil {
-			d = s.deadline
-		}
-	case *leaderState, *followerState:
-	}
 	e := quorumstate.Election{Epoch: epoch, LeaderID: leaderID, Voted: ReplicaKey{ID: NoNode}}
 	if epoch == q.election.Epoch {
 		e.Voted = q.election.Voted
 	}
-	q.enterUnattached(e, d)
+	q.enterUnattached(e, q.unattachedTimer())
 }
 
-func (q *Quorum) enterUnattached(e quorumstate.Election, d deadline) {
-	q.transition(&unattachedState{deadline: d}, e, nil, writeQuorumState)
-	s, ok := q.state.(*unattachedState)
-	if !ok || q.stopped {
+// unattachedTimer returns the timer with which a node becomes unattached. A running one is kept.
+// Otherwise a candidate that cannot win could postpone this node's own election forever, by raising
+// the epoch again and again.
+func (q *Quorum) unattachedTimer() electionTimer {
+	t := q.newElectionTimer()
+	switch s := q.state.(type) {
+	case *unattachedState:
+		if q.started {
+			t = s.timer
+		}
+	case *candidateState:
+		t = s.timer
+	case *resignedState:
+		t = s.timer
+	case *prospectiveState:
+		// The deadline is kept unless the pre-vote is already lost, or began before the fetch
+		// timeout had expired.
+		if !s.lost() && s.early == nil {
+			t = s.timer
+		}
+	case *leaderState, *followerState:
+	}
+	return t
+}
+
+func (q *Quorum) enterUnattached(e quorumstate.Election, t electionTimer) {
+	s := &unattachedState{timer: t}
+	q.transition(s, e, nil, writeQuorumState)
+	if q.stopped {
 		return
 	}
+	s.timer.start(q.env.Monotonic()) // an observer keeps it too, and may become a voter
 	if q.isVoter() {
-		q.armElectionTimeout(d)
+		q.armElectionTimeout(&s.timer)
 	}
 	q.discover(&s.discovery)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -14,7 +15,7 @@ import (
 // and version 2 adds the pre-vote (KIP-996).
 //
 // The node validates the request, adopts the candidate's epoch if it is later, and decides. It
-// writes a granted vote to the quorum-state file before it responds.
+// writes that epoch and a granted vote to the quorum-state file, in one write, before it responds.
 //
 // Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, at
 // the top level), INVALID_REQUEST (epochs), FENCED_LEADER_EPOCH, INVALID_VOTER_KEY.
@@ -67,15 +68,20 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	if code := q.checkVoterRequest(p.ReplicaId, p.ReplicaEpoch); code != 0 {
 		return q.voteReply(version, code, false)
 	}
-	if p.ReplicaEpoch > q.election.Epoch {
-		q.transitionToUnattached(p.ReplicaEpoch, NoNode)
-	}
-	if !q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId) {
-		return q.voteReply(version, kerr.InvalidVoterKey.Code, false)
-	}
 	candidate := ReplicaKey{ID: p.ReplicaId, DirectoryID: p.ReplicaDirectoryId}
 	candidateEnd := raftlog.OffsetAndEpoch{Epoch: p.LastOffsetEpoch, Offset: p.LastOffset}
 	upToDate := candidateEnd.AtLeast(q.raftLog.End())
+	isAddressee := q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId)
+	hadVoted := p.ReplicaEpoch == q.election.Epoch && q.election.HasVoted()
+	if p.ReplicaEpoch > q.election.Epoch {
+		q.adoptEpoch(p.ReplicaEpoch, candidate, isAddressee && upToDate && !p.PreVote)
+	}
+	if q.stopped {
+		return voteError(brokerNotAvailable)
+	}
+	if !isAddressee {
+		return q.voteReply(version, kerr.InvalidVoterKey.Code, false)
+	}
 	granted := q.canGrant(candidate, upToDate, p.PreVote)
 	q.recordBallot(Ballot{candidate.ID, p.PreVote, granted}, upToDate)
 	if f, ok := q.state.(*followerState); ok && p.PreVote {
@@ -87,9 +93,22 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	if q.stopped {
 		return voteError(brokerNotAvailable)
 	}
+	if granted && !p.PreVote && !hadVoted {
+		q.logger.Info("Voted in quorum election", "candidate", candidate.ID, "epoch", p.ReplicaEpoch)
+	}
 	q.logger.Debug("Handled vote request", "candidate", candidate.ID, "epoch", p.ReplicaEpoch,
 		"lastEpoch", p.LastOffsetEpoch, "logEndOffset", p.LastOffset, "preVote", p.PreVote, "granted", granted)
 	return q.voteReply(version, 0, granted)
+}
+
+// adoptEpoch enters a candidate's later epoch. The node has no vote and no leader in that epoch yet,
+// so it can store its vote in the same write, while the candidate's timeout runs.
+func (q *Quorum) adoptEpoch(epoch int32, candidate ReplicaKey, grantsVote bool) {
+	e := quorumstate.Election{Epoch: epoch, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
+	if grantsVote {
+		e.Voted = candidate
+	}
+	q.enterUnattached(e, q.unattachedTimer())
 }
 
 // canGrant decides on a vote in the current epoch. upToDate says that the candidate's log ends in a
@@ -125,20 +144,17 @@ func (q *Quorum) addVote(k ReplicaKey) {
 	e.Voted = k
 	switch s := q.state.(type) {
 	case *unattachedState:
-		q.enterUnattached(e, s.deadline)
+		q.enterUnattached(e, s.timer)
 	case *prospectiveState:
 		// The node has voted for another candidate in this epoch. Its own pre-vote is about the
 		// next epoch, so it continues with the same tally.
 		next := &prospectiveState{epochElection: s.epochElection}
 		next.inFlight = map[int32]bool{}
 		q.transition(next, e, q.leaderEndpoints, writeQuorumState)
-		q.armElectionTimeout(next.deadline)
+		q.armElectionTimeout(&next.timer)
 		q.sendVotes(&next.epochElection, asPreVote)
 	case *candidateState, *leaderState, *followerState, *resignedState:
 		panic(fmt.Sprintf("raft: vote for %s in %s", k, q.state.name()))
-	}
-	if !q.stopped {
-		q.logger.Info("Voted in quorum election", "candidate", k.ID, "epoch", e.Epoch)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestComposedRegressions(t *testing.T) {
 		{"a coordinator does not wait for a copy that has no source", 1781, withFetch, "no other replica leads it"},
 		{"a reassignment that drops the leader warns of its acks=1 records", 804, withFetch, "with acks=1"},
 		{"an unfinished copy has the last intact record", 1800, drawStreamingPlan, "in place of its unfinished copy"},
-		{"keys are deleted during a comparison", 1210, drawStreamingPlan, "a whole new copy has replaced it"},
+		{"keys are deleted during a comparison", 1240, drawStreamingPlan, "a whole new copy has replaced it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, err := newComposedRun(c.seed, 0, c.draw)
