@@ -3,6 +3,7 @@ package cleaner
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -72,10 +73,11 @@ type Cleaner struct {
 	host  Host
 
 	mu          sync.Mutex
-	opts        Options                   // applies to passes that start from now on
-	threads     map[int]struct{}          // ids of the running threads; nil before Start
-	busy        map[*storage.Log]struct{} // logs that a thread is compacting
-	uncleanable map[*storage.Log]struct{} // logs whose compaction has failed
+	opts        Options                        // applies to passes that start from now on
+	threads     map[int]struct{}               // ids of the running threads; nil before Start
+	busy        map[*storage.Log]struct{}      // logs that a thread is compacting
+	uncleanable map[*storage.Log]struct{}      // logs whose compaction has failed
+	postponed   map[*storage.Log]time.Duration // logs that sit out Backoff, with the monotonic time of their failed pass
 	throttle    throttle
 
 	statsMu sync.Mutex // not mu, because that is held during the slow search for the dirtiest log
@@ -99,7 +101,7 @@ type Host interface {
 // New returns a cleaner that is not started. Closing the queue stops it.
 func New(e env.Env, queue env.Queue, host Host, o Options) *Cleaner {
 	return &Cleaner{env: e, queue: queue, host: host, opts: o, busy: map[*storage.Log]struct{}{},
-		uncleanable: map[*storage.Log]struct{}{}}
+		uncleanable: map[*storage.Log]struct{}{}, postponed: map[*storage.Log]time.Duration{}}
 }
 
 // Threads returns the number of running cleaner threads.
@@ -185,6 +187,10 @@ func (c *Cleaner) cleanDirtiest(id int) {
 		return
 	}
 	selected := c.selectLog()
+	if selected.log == nil && selected.held != nil {
+		c.awaitSettings(id, selected.held, o.Backoff)
+		return
+	}
 	c.countSearch(selected)
 	if selected.log == nil {
 		c.schedule(id, o.Backoff)
@@ -195,6 +201,24 @@ func (c *Cleaner) cleanDirtiest(id int) {
 		return
 	}
 	c.runPass(id, selected.log, newPass(c.env, selected, o))
+}
+
+// settingsRetry is how often a thread asks whether a log's settings are current again.
+const settingsRetry = 20 * time.Millisecond
+
+// awaitSettings makes a thread search again once the host allows a log's compaction, or after limit.
+// The host refuses while any metadata record is unapplied, which is mostly for a moment. So the
+// thread must not sleep as if no log were dirty. It asks about one log, because a search visits all.
+func (c *Cleaner) awaitSettings(id int, held *storage.Log, limit time.Duration) {
+	c.queue.After(settingsRetry, threadName(id), func() {
+		c.env.Go(threadName(id), func() {
+			if limit <= settingsRetry || c.host.CompactionFilter()(held) {
+				c.cleanDirtiest(id)
+				return
+			}
+			c.awaitSettings(id, held, limit-settingsRetry)
+		})
+	})
 }
 
 // runPass continues a pass until it is done or the throttle pauses it.
@@ -222,7 +246,8 @@ func (c *Cleaner) pace(bytes int64) time.Duration {
 	return c.throttle.pace(c.env.Monotonic(), bytes, c.opts.MaxBytesPerSecond)
 }
 
-// finishPass handles the outcome of a pass, and schedules the thread's next search.
+// finishPass handles the outcome of a pass, and schedules the thread's next search. After a failure
+// only that log waits, so that the thread goes on with the others.
 func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 	switch {
 	case err == nil:
@@ -247,12 +272,10 @@ func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 	}
 	c.mu.Lock()
 	delete(c.busy, l)
-	backoff := c.opts.Backoff
-	c.mu.Unlock()
 	if err != nil {
-		c.schedule(id, backoff)
-		return
+		c.postponed[l] = c.env.Monotonic()
 	}
+	c.mu.Unlock()
 	c.schedule(id, 0)
 }
 
@@ -277,6 +300,7 @@ func isCorruption(err error) bool {
 // selection is the result of assessing all logs, like Kafka's LogToClean and PreCleanStats.
 type selection struct {
 	log       *storage.Log // the dirtiest log, or nil if none needs compaction
+	held      *storage.Log // one of the logs that were left out because their settings may be outdated, or nil
 	dirt      compaction.Dirt
 	cleanable int   // the number of logs that need compaction
 	delayed   int   // the number of logs that are past max.compaction.lag.ms
@@ -315,12 +339,18 @@ func (c *Cleaner) selectLog() selection {
 			delete(c.uncleanable, l)
 		}
 	}
+	maps.DeleteFunc(c.postponed, func(_ *storage.Log, at time.Duration) bool { return c.env.Monotonic()-at >= c.opts.Backoff })
 	var selected selection
 	for _, l := range logs {
 		_, busy := c.busy[l]
 		_, uncleanable := c.uncleanable[l]
+		_, postponed := c.postponed[l]
 		cfg := l.Config()
-		if busy || uncleanable || held[l] || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
+		if busy || uncleanable || postponed || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
+			continue
+		}
+		if held[l] {
+			selected.held = l
 			continue
 		}
 		d, err := c.assess(l, now, cfg)
