@@ -1,5 +1,5 @@
 // Package simtest has what the simulated tests of several packages share: clients that are written as sequential
-// code, the workloads of transactions and share groups, and the runs of a mirror and of tiered storage.
+// code, the workloads of transactions and share groups, nuisances that never end, and the runs of a mirror and of tiered storage.
 //
 // Called by the external tests of sim, mirror, backup, tiered and coordinator, which import it and sim with a dot.
 //

@@ -99,14 +99,12 @@ func (c *Counter) attempt(count int64) (committed bool, err error) {
 		return false, err
 	}
 	for p := range int32(WorkloadPartitions) {
-		to, req := c.Leader(WorkloadTopic, p), c.ProduceRequest(p, name)
 		if c.misbehaves(0.05) { // the client gives up on a write, which then races with the abort
-			c.sendLate(to(), c.Version(11, 12), req, 3*time.Millisecond)
+			req := c.ProduceRequest(p, name)
+			c.sendLate(c.Leader(WorkloadTopic, p)(), c.Version(11, 12), req, 3*time.Millisecond)
 			return false, c.end(false)
 		}
-		if _, err := Retry(c.Actor, to, c.Version(11, 12), req, func(r *protocol.ProduceResponse) int16 {
-			return r.Responses[0].PartitionResponses[0].ErrorCode
-		}); err != nil {
+		if err := c.produce(p, name); err != nil {
 			return false, err
 		}
 	}
@@ -130,6 +128,27 @@ func (c *Counter) attempt(count int64) (committed bool, err error) {
 	c.Count("committed transaction")
 	c.Acknowledged = append(c.Acknowledged, name)
 	return true, nil
+}
+
+// CommitValue starts an instance, which commits one transaction with a value in every partition.
+func (c *Counter) CommitValue(value string) error {
+	c.KeepsEpoch = true // so it does not misbehave
+	c.initProducer()
+	if err := c.addPartitions(); err != nil {
+		return err
+	}
+	for p := range int32(WorkloadPartitions) {
+		if err := c.produce(p, value); err != nil {
+			return err
+		}
+	}
+	return c.end(true)
+}
+
+func (c *Counter) produce(partition int32, value string) error {
+	_, err := Retry(c.Actor, c.Leader(WorkloadTopic, partition), c.Version(11, 12), c.ProduceRequest(partition, value),
+		func(r *protocol.ProduceResponse) int16 { return r.Responses[0].PartitionResponses[0].ErrorCode })
+	return err
 }
 
 func (c *Counter) misbehaves(probability float64) bool {

@@ -1,0 +1,187 @@
+package simtest
+
+import (
+	"fmt"
+	"math/bits"
+	"strings"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/sim"
+)
+
+// Nuisance is a set of troubles that never end, and beside which a cluster must get its work done.
+type Nuisance uint8
+
+const (
+	SlowFsyncs      Nuisance = 1 << iota // on every node
+	TopicsComeAndGo                      // a client creates or deletes a topic three times a second
+	DistantLink                          // the second broker and the second controller are far from all other nodes
+	MinorityDown                         // the third broker and the third controller stay down
+	RestlessClient                       // a consumer connects, joins its group, leaves and disconnects
+	allNuisances    = 1<<iota - 1
+)
+
+var nuisanceNames = []string{"slow fsyncs", "topics that come and go", "a distant link", "a minority that is down", "a restless client"}
+
+func (n Nuisance) Has(other Nuisance) bool { return n&other != 0 }
+
+func (n Nuisance) String() string {
+	var names []string
+	for i, name := range nuisanceNames {
+		if n.Has(1 << i) {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// After goes round all sets of one or two nuisances, and returns the set that is some steps after n.
+func (n Nuisance) After(steps int) Nuisance {
+	const sets = 15
+	for steps %= sets; steps > 0; {
+		n = n%allNuisances + 1
+		if bits.OnesCount8(uint8(n)) <= 2 {
+			steps--
+		}
+	}
+	return n
+}
+
+// Nuisances afflicts a cluster that has three or more controllers and brokers.
+type Nuisances struct {
+	Nuisance
+	Fsync, RoundTrip time.Duration // the longest
+	TopicChanges     int           // so far
+	Rejoins          int           // of the restless client, so far
+	run              *WorkloadRun
+}
+
+const (
+	topicChangeInterval = time.Second / 3
+	// fastFsync and nearRoundTrip bound the simulator's defaults.
+	fastFsync, nearRoundTrip = 200 * time.Microsecond, time.Millisecond
+)
+
+// Afflict starts the nuisances, and returns when the cluster has fenced a broker that stays down.
+func (r *WorkloadRun) Afflict(set Nuisance) *Nuisances {
+	n := &Nuisances{Nuisance: set, Fsync: fastFsync, RoundTrip: nearRoundTrip, run: r}
+	if set.Has(MinorityDown) {
+		r.Kill(r.Brokers()[2])
+		r.Kill(r.Controllers()[2])
+		r.RunFor(r.Brokers()[0].Config.Duration("broker.session.timeout.ms") + 2*time.Second)
+	}
+	if set.Has(SlowFsyncs) {
+		// A simulated node hangs during an fsync, so this is as bad as a much slower real disk.
+		n.SlowDown(r.Workload.Between(5*time.Millisecond, 15*time.Millisecond), r.Members...)
+	}
+	if set.Has(DistantLink) {
+		n.moveAway(r.Workload.Between(10*time.Millisecond, 50*time.Millisecond), r.Brokers()[1], r.Controllers()[1])
+	}
+	if set.Has(TopicsComeAndGo) {
+		r.Spawn("topics", n.changeTopics)
+	}
+	if set.Has(RestlessClient) {
+		r.Spawn("restless", n.rejoin)
+	}
+	return n
+}
+
+// SlowDown makes each fsync of some members take up to the given time.
+func (n *Nuisances) SlowDown(fsync time.Duration, members ...*sim.Member) {
+	n.Fsync = fsync
+	for _, m := range members {
+		m.Machine.Disk().SetFaults(envsim.DiskFaults{MinSync: fsync * 98 / 100, MaxSync: fsync})
+	}
+}
+
+func (n *Nuisances) moveAway(delay time.Duration, distant ...*sim.Member) {
+	n.RoundTrip += 2 * delay
+	for _, a := range distant {
+		for _, b := range n.run.Members {
+			if a != b {
+				n.run.SetShape(a.Name, b.Name, envsim.Shape{Delay: delay})
+				n.run.SetShape(b.Name, a.Name, envsim.Shape{Delay: delay})
+			}
+		}
+	}
+}
+
+// Cost returns how long some round trips and fsyncs may take, one after the other. Each client that is a
+// nuisance may take the same share of a node's time.
+func (n *Nuisances) Cost(roundTrips, fsyncs int) time.Duration {
+	users := 1 + bits.OnesCount8(uint8(n.Nuisance&(TopicsComeAndGo|RestlessClient)))
+	return time.Duration(users) * (time.Duration(roundTrips)*n.RoundTrip + time.Duration(fsyncs)*n.Fsync)
+}
+
+// Within runs the cluster until some work is done. It fails if that takes longer than the bound, or if a
+// nuisance has had no effect.
+func (n *Nuisances) Within(bound time.Duration, isDone func() bool) (took time.Duration, err error) {
+	r, began := n.run, n.run.Now()
+	for ; !isDone(); r.RunFor(10 * time.Millisecond) {
+		if r.Now()-began > bound {
+			return bound, fmt.Errorf("not done after %v, beside %v (fsyncs of %v, round trips of %v)", bound, n.Nuisance, n.Fsync, n.RoundTrip)
+		}
+	}
+	took = r.Now() - began
+	isActive := func() bool {
+		return (!n.Has(TopicsComeAndGo) || n.TopicChanges > 1) && (!n.Has(RestlessClient) || n.Rejoins > 1)
+	}
+	if !r.RunUntil(time.Minute, isActive) {
+		return took, fmt.Errorf("%v: only %d changes of topics and %d rejoins", n.Nuisance, n.TopicChanges, n.Rejoins)
+	}
+	return took, r.FirstFault()
+}
+
+func (n *Nuisances) changeTopics(a *Actor) {
+	for i := 0; ; i++ {
+		name, next := fmt.Sprint("passing", i/2), a.Now()+topicChangeInterval
+		code := kerr.NetworkException.Code
+		if i%2 == 0 {
+			req := &protocol.CreateTopicsRequest{TimeoutMs: 3000, Topics: []protocol.CreateTopicsRequestCreatableTopic{
+				{Name: name, NumPartitions: 1, ReplicationFactor: int16(min(3, len(a.Brokers())-1))},
+			}}
+			if resp, ok := Call[*protocol.CreateTopicsResponse](a, a.Brokers()[0], 7, req); ok {
+				code = resp.Topics[0].ErrorCode
+			}
+		} else {
+			req := &protocol.DeleteTopicsRequest{TimeoutMs: 3000, TopicNames: []string{name}}
+			if resp, ok := Call[*protocol.DeleteTopicsResponse](a, a.Brokers()[0], 5, req); ok {
+				code = resp.Responses[0].ErrorCode
+			}
+		}
+		if code == kerr.None {
+			n.TopicChanges++
+		}
+		a.PauseFor(max(next-a.Now(), 0))
+	}
+}
+
+func (n *Nuisances) rejoin(a *Actor) {
+	for i := 0; ; i++ {
+		a.Sleep(200 * time.Millisecond)
+		found, ok := Call[*protocol.FindCoordinatorResponse](a, a.Brokers()[0], 3, &protocol.FindCoordinatorRequest{Key: "restless"})
+		if !ok || found.ErrorCode != kerr.None {
+			continue
+		}
+		conn := rpc.NewClient(a.Client, a.Broker(found.NodeId).Addr, "restless")
+		for _, epoch := range []int32{0, -1} {
+			req := &protocol.ConsumerGroupHeartbeatRequest{
+				GroupId: "restless", MemberId: fmt.Sprint("member", i), MemberEpoch: epoch, RebalanceTimeoutMs: 60_000,
+				SubscribedTopicNames: []string{WorkloadTopic}, TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{},
+			}
+			conn.Send(req, 1, 5*time.Second, func(resp protocol.Response, _ error) {
+				if r, ok := resp.(*protocol.ConsumerGroupHeartbeatResponse); ok && r.ErrorCode == kerr.None && epoch == 0 {
+					n.Rejoins++
+				}
+				a.Resume()
+			})
+			a.Wait()
+			a.Sleep(100 * time.Millisecond)
+		}
+		conn.Close()
+	}
+}
