@@ -97,10 +97,13 @@ func (w *trace) consumerHeartbeat(c *traceClient, args []string) {
 	})
 }
 
-func (w *trace) commitOffset(c *traceClient, partition, offset int32) {
+func (w *trace) commitOffset(c *traceClient, partition, offset int32, args []string) {
 	req := protocol.NewOffsetCommitRequest()
 	req.GroupId, req.MemberId = traceGroup, c.memberID
 	req.GenerationIdOrMemberEpoch = c.epoch
+	if text, ok := option(args, "generation"); ok {
+		req.GenerationIdOrMemberEpoch = w.number(text)
+	}
 	req.Topics = []protocol.OffsetCommitRequestTopic{
 		{Name: traceTopic, Partitions: []protocol.OffsetCommitRequestPartition{{PartitionIndex: partition, CommittedOffset: int64(offset)}}},
 	}

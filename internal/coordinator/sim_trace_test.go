@@ -128,7 +128,7 @@ func (w *trace) act(c *traceClient, verb string, args []string) {
 	case "beats":
 		w.consumerHeartbeat(c, args)
 	case "commits":
-		w.commitOffset(c, w.number(args[0]), w.number(args[1]))
+		w.commitOffset(c, w.number(args[0]), w.number(args[1]), args[2:])
 	case "inits":
 		w.initProducer(c, args)
 	case "writes":

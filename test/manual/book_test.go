@@ -1,6 +1,8 @@
 package manual
 
 import (
+	"go/scanner"
+	"go/token"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -60,6 +62,10 @@ func TestTheBookQuotesItsCode(t *testing.T) {
 			quotations++
 			code, err := os.ReadFile("../../internal/" + m[1])
 			check(t, err)
+			if !isWholeBlock(m[2]) {
+				t.Errorf("%s quotes a part of a block of %s, which can read as the opposite of its rule. Quote the whole block, or a shorter one:\n%s",
+					page, m[1], m[2])
+			}
 			if missing := missingPassage(asTrace(string(code)), asTrace(m[2])); missing != "" {
 				t.Errorf("%s quotes lines that %s lacks at that point. Correct the quotation, and the text beside it:\n%s", page, m[1], missing)
 			}
@@ -70,14 +76,44 @@ func TestTheBookQuotesItsCode(t *testing.T) {
 	}
 }
 
-// asTrace drops the indentation of Go, and writes its comments and gaps as a trace has them.
+// isWholeBlock reports whether a quotation of Go has no gap, and closes exactly the braces that it opens.
+func isWholeBlock(code string) bool {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(code)), []byte(code), nil, scanner.ScanComments)
+	for depth := 0; depth >= 0; {
+		switch _, kind, text := s.Scan(); {
+		case kind == token.EOF:
+			return depth == 0
+		case kind == token.COMMENT && text == "// ...":
+			return false
+		case kind == token.LBRACE:
+			depth++
+		case kind == token.RBRACE:
+			depth--
+		}
+	}
+	return false
+}
+
+func TestAQuotationOfCodeIsAWholeBlock(t *testing.T) {
+	for code, want := range map[string]bool{
+		"if a {\n\tb(\"{\")\n}\n":       true,
+		"if err != nil {\nreturn nil\n": false,
+		"} else {\n":                    false,
+		"a()\n// ...\nb()\n":            false,
+	} {
+		if isWholeBlock(code) != want {
+			t.Errorf("%q counts as whole: %t", code, !want)
+		}
+	}
+}
+
+// asTrace drops the indentation of Go, and writes its comments as a trace has them.
 func asTrace(code string) string {
 	var out strings.Builder
 	for line := range strings.Lines(code) {
 		line = strings.TrimLeft(line, "\t")
-		if line == "// ...\n" {
-			line = "...\n"
-		} else if strings.HasPrefix(line, "//") {
+		if strings.HasPrefix(line, "//") {
 			line = "#" + line
 		}
 		out.WriteString(line)
