@@ -304,6 +304,7 @@ func (l *Log) closedError() error {
 // It makes one write to each segment. mu is held.
 func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 	cfg := l.cfg.Load()
+	l.arrivals.noteAppend(l.currentMark(), nowMs)
 	for len(b) > 0 {
 		if err := l.maybeRoll(b[:record.Batch(b).Length()], nowMs, cfg); err != nil {
 			return l.failOnError(err)

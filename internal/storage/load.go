@@ -112,6 +112,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l.tier.copied.Store(-1)
 	l.flushing.checkpointedRecoveryPoint.Store(o.RecoveryPoint)
 	l.flushing.lastMs = e.Now().UnixMilli()
+	l.arrivals.lastMs = l.flushing.lastMs
 	ld := loader{
 		l: l, opts: o, nowMs: l.flushing.lastMs, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
 	}

@@ -54,6 +54,7 @@ type Log struct {
 	removals   removalState   // truncate.go
 	cleaning   cleaningState  // rewrite.go
 	compacted  compactedState // compaction_history.go
+	arrivals   arrivalState   // arrivals.go
 	holes      holeState      // possible_hole.go
 	tier       tierState      // tiered.go
 	loaded     loadResult     // load.go
