@@ -189,22 +189,23 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 
 	poll.Until(t, 3*time.Minute, "the groups that are behind", func() bool {
 		_, out, _ := typed(t, "ottla health"+at)
-		return strings.Contains(out, `Group "poisoned"`) && strings.Contains(out, `Group "blocked"`) && strings.Contains(out, `Group "slow"`)
+		return strings.Contains(out, `Group "poisoned"`) && strings.Contains(out, `  "blocked"`) && strings.Contains(out, `  "slow"`)
 	})
 	// An old timestamp does not make an idle group late. That group has not committed this record when health looks.
 	isPaused.Store(true)
 	needs(t, a.client("late").ProduceSync(t.Context(), &kgo.Record{Topic: "quiet", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	const rest = `[^\n]*\n(  [^\n]*\n)*?  [^\n]*` // of a line, and some lines of the same finding
-	out := awaitResult(t, "health"+at, 0, `^Healthy; 4 clients are being refused, and 3 groups are up to \dm behind, and 1 group is rebalancing again and again: controller`)
+	out := awaitResult(t, "health"+at, 0, `^Healthy; 4 clients are being refused, and group "poisoned" is stuck, and 1 group is rebalancing again and again: controller`)
 	for _, finding := range []string{
 		`FAILING: Client "till" is being refused: its login fails` + rest + `times, first 1m` + rest + `as user "shop" from 127.0.0.1 to listener APPS` + rest + `wrong password`,
 		`NOTE: Client "bulky" is being refused: MESSAGE_TOO_LARGE for topic "small"` + rest + `500.*NOTE: Client "stray" was refused earlier` + rest + `once`,
 		`NOTE: Client "typo" is being refused: UNKNOWN_TOPIC_OR_PARTITION for topic "odrers"`,
 		`NOTE: Group "sluggish" keeps rebalancing` + rest + `rebalances in the last` + rest + `client "sluggish" at 127.0.0.1 has left` + rest + `max.poll.interval.ms`,
 		`FAILING: Client "huge" is being refused: UNKNOWN_SERVER_ERROR for group "huge"` + rest + `150\d{4} bytes.*1048588` + rest + `max.message.bytes of the topic __consumer_offsets`,
-		`NOTE: Group "poisoned" is \dm behind in orders-1` + rest + `has been 5 for 1m`,
-		`NOTE: Group "slow" is \dm behind` + rest + `it has 1 member and a lag of \d+`,
-		`NOTE: Group "blocked" is \dm behind in payments-0, at an open transaction` + rest + `"forgetful", which began 1m\d*s? ago and times out in 8m`,
+		`NOTE: Group "poisoned" is stuck at offset 5 of orders-1` + rest + `has been 5 for 1m`,
+		`STATE\n  "poisoned" +1 +\d+ +orders-1 +1m +1m +stuck\n`,
+		`\n  "slow" +1 +\d+ +orders-\d +\w+ +1m\n`,
+		`\n  "blocked" +1 +\d+ +payments-0 +1m +1m +waits for the transaction of "forgetful", which began 1m\d*s? ago and times out in 8m`,
 	} {
 		awaitResult(t, "health"+at, 0, finding)
 	}
@@ -219,7 +220,7 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	awaitResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")
 	awaitResult(t, "transactions"+at+" forceTerminateTransaction --transactionalId forgetful", 0, "")
 	awaitResult(t, "topics --create --topic odrers"+at, 0, "Created")
-	if out := awaitResult(t, "health"+at, 0, `NOTE: Client "huge" was refused earlier`); strings.Contains(out, `Group "blocked"`) || strings.Contains(out, `"typo"`) {
+	if out := awaitResult(t, "health"+at, 0, `NOTE: Client "huge" was refused earlier`); strings.Contains(out, `"blocked"`) || strings.Contains(out, `"typo"`) {
 		t.Errorf("the advice has not helped:\n%s", out)
 	}
 }

@@ -1,6 +1,9 @@
 package condition
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // BehindAfter is the age of its oldest unread record from which a group is listed.
 const BehindAfter = time.Minute
@@ -10,21 +13,28 @@ type GroupSurvey struct {
 	Groups []GroupProgress `json:",omitempty"`
 	// Gaps says what the coordinator could not check, such as the partitions of a leader that did not respond.
 	Gaps []string `json:",omitempty"`
-	// HasAges is unset in the surveys of release 0.11.0; see Normalize.
-	HasAges bool `json:",omitempty"`
+	// HasAges is unset in the surveys of release 0.11.0, and HasOwnClock also in those of 0.12.0; see Normalize.
+	HasAges, HasOwnClock bool `json:",omitempty"`
 }
 
-// Normalize fills in what release 0.11.0 does not send. That release lists a partition only if its records have waited
-// for at least BehindAfter.
+// Normalize adapts the survey of an earlier release. Release 0.11.0 has no ages, and 0.12.0 takes them from the records'
+// timestamps. Of such a survey, only the offsets that stand still are kept, without an age.
 func (s *GroupSurvey) Normalize() {
-	if s.HasAges {
+	if s.HasOwnClock {
 		return
 	}
-	s.Gaps = append(s.Gaps, "those that are slow or have no members, and any age beyond a minute: the broker's release does not report them")
+	s.Gaps = append(s.Gaps, "their ages, and those that are slow: the broker's release does not know how long a record has waited")
 	for i := range s.Groups {
-		s.Groups[i].Members = -1
-		for k := range s.Groups[i].Backlogs {
-			s.Groups[i].Backlogs[k].Age = BehindAfter
+		g := &s.Groups[i]
+		if s.HasAges {
+			g.Backlogs = slices.DeleteFunc(g.Backlogs, func(b Backlog) bool { return b.Still < BehindAfter })
+		} else {
+			g.Members = -1
+		}
+		for k := range g.Backlogs {
+			b := &g.Backlogs[k]
+			b.Age = 0
+			b.IsStuck = g.Members != 0 && !b.IsBlocked
 		}
 	}
 }
@@ -35,7 +45,7 @@ type GroupProgress struct {
 	Members int           // -1 if Members, Lag and Still are unknown
 	Lag     int64         // of all partitions that the group reads
 	Still   time.Duration // since any of its offsets last moved
-	// Backlogs has some of the partitions in which records wait, the oldest first.
+	// Backlogs has some of the partitions in which records wait: first those that are stuck, and then the oldest.
 	Backlogs []Backlog `json:"Stuck,omitempty"`
 
 	// Rebalances counts the rebalances of the last minutes, and Period is the time since the first of them.
@@ -44,17 +54,22 @@ type GroupProgress struct {
 	LastReason string        `json:",omitempty"` // why the latest rebalance began, if the protocol gives a reason
 	// Starts counts how often in those minutes the group was empty and got a member again.
 	Starts int `json:",omitempty"`
+	// IsStarting is set if that has happened within BehindAfter, so that its members may not have committed yet.
+	IsStarting bool `json:",omitempty"`
 	// Dropouts are the clients that keep losing their membership while their process runs on.
 	Dropouts []Dropout `json:",omitempty"`
 }
 
-// Age returns how long the group's oldest unread record has waited, or 0 if it has no backlog.
-func (g GroupProgress) Age() time.Duration {
-	if len(g.Backlogs) == 0 {
-		return 0
+// Age returns how long the group's oldest unread record has waited at least, or 0 if that is unknown.
+func (g GroupProgress) Age() (oldest time.Duration) {
+	for _, b := range g.Backlogs {
+		oldest = max(oldest, b.Age)
 	}
-	return g.Backlogs[0].Age
+	return oldest
 }
+
+// IsStuck reports whether the group is stuck in one of its partitions.
+func (g GroupProgress) IsStuck() bool { return len(g.Backlogs) > 0 && g.Backlogs[0].IsStuck }
 
 // Backlog is the records of one partition that a group has not committed.
 type Backlog struct {
@@ -62,7 +77,9 @@ type Backlog struct {
 	Partition   int32
 	Offset, End int64
 	Still       time.Duration // since the offset last moved
-	Age         time.Duration // of the first record
+	Age         time.Duration // for so long at least, the first record has been on the partition's leader; 0 if unknown
+	// IsStuck is set if for BehindAfter the group has had members, the offset has not moved, and any consumer could read the record.
+	IsStuck bool `json:",omitempty"`
 	// IsBlocked is set if the first record belongs to an open transaction, or comes after one.
 	IsBlocked bool `json:",omitempty"`
 	// Transaction is that transaction. It is nil unless a coordinator has listed it, and the reader may describe its id.

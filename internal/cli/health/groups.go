@@ -2,9 +2,12 @@ package health
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
+	"text/tabwriter"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/condition"
@@ -34,6 +37,26 @@ func (s *Survey) surveyGroups(ctx context.Context, brokers []string, silent []in
 		}
 	}
 	return all, gaps
+}
+
+// printGroups writes the table of the groups that are behind, if there are any.
+func printGroups(w io.Writer, findings []finding) {
+	findings = slices.DeleteFunc(slices.Clone(findings), func(f finding) bool { return f.row == nil })
+	if len(findings) == 0 {
+		return
+	}
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "GROUP\tMEMBERS\tLAG\tPARTITION\tOFFSET-STILL\tMIN-AGE\tSTATE")
+	for _, f := range findings {
+		r := f.row
+		fmt.Fprintf(table, "%q\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Group, r.Members, r.Lag, r.Partition, r.Still, r.Age, r.State)
+	}
+	_ = table.Flush() // a Builder does not fail
+	fmt.Fprintln(w, "\nGroups whose oldest unread record has waited a minute or more:")
+	for line := range strings.Lines(text.String()) {
+		printLine(w, "  %s", strings.TrimRight(line, " \n"))
+	}
 }
 
 // coordinators returns the addresses of the advertised brokers that can survey their groups, and the ids of those that

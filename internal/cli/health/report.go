@@ -76,6 +76,9 @@ type finding struct {
 	Group      *string         `json:"group"`
 	Backlog    *backlog        `json:"backlog"`
 	Refusals   []refusal       `json:"refusals"`
+
+	row        *diagnosis.GroupRow
+	isOnlyARow bool
 }
 
 // backlog says how far a group is behind.
@@ -84,6 +87,10 @@ type backlog struct {
 	Lag        int64 `json:"lag"`
 	AgeMs      int64 `json:"ageMs"`
 	MovedAgoMs int64 `json:"movedAgoMs"`
+	// The partition of the group's row, and how long its offset has stood still.
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	StillMs   int64  `json:"stillMs"`
 }
 
 // refusal is a row of one node's table of refusals. A name that the row lacks is "".
@@ -151,13 +158,17 @@ func findingOf(f diagnosis.Finding, cmd *cobra.Command) finding {
 	out := finding{
 		Severity: f.Severity.String(), Kind: f.Kind, Node: f.Node, Title: f.Title, Partitions: partitionCounts(f.Affected.Counts),
 		Evidence: append([]string{}, f.Evidence...), Remedies: append([]string{}, f.Remedies...), Examples: []string{},
-		Refusals: []refusal{},
+		Refusals: []refusal{}, row: f.Row(), isOnlyARow: f.IsOnlyARow(),
 	}
 	if f.Group != nil {
 		out.Group = &f.Group.ID
 	}
-	if g := f.Group; g != nil && g.Age() > 0 && g.Members >= 0 {
-		out.Backlog = &backlog{Members: g.Members, Lag: g.Lag, AgeMs: g.Age().Milliseconds(), MovedAgoMs: g.Still.Milliseconds()}
+	if g := f.Group; out.row != nil && g.Members >= 0 {
+		first := g.Backlogs[0]
+		out.Backlog = &backlog{
+			Members: g.Members, Lag: g.Lag, AgeMs: g.Age().Milliseconds(), MovedAgoMs: g.Still.Milliseconds(),
+			Topic: first.Topic, Partition: first.Partition, StillMs: first.Still.Milliseconds(),
+		}
 	}
 	for _, r := range f.Refusals {
 		out.Refusals = append(out.Refusals, refusal{
@@ -193,13 +204,16 @@ func commandLine(args []string, cmd *cobra.Command) string {
 	return strings.Join(words, " ")
 }
 
-// Print writes the verdict, the findings, and what was left out.
+// Print writes the verdict, the findings, the table of groups, and what was left out.
 func (r *Report) Print(w io.Writer) {
 	printLine(w, "%s", r.headline())
 	for _, f := range r.Findings {
-		fmt.Fprintln(w)
-		f.print(w)
+		if !f.isOnlyARow {
+			fmt.Fprintln(w)
+			f.print(w)
+		}
 	}
+	printGroups(w, r.Findings)
 	if len(r.Findings) > 0 && len(r.NotChecked) > 0 {
 		fmt.Fprintln(w)
 	}

@@ -113,6 +113,7 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 		}
 		if e.isStart {
 			p.Starts++
+			p.IsStarting = nowMs-e.atMs < condition.BehindAfter.Milliseconds()
 		}
 	}
 	return p

@@ -16,10 +16,12 @@ import (
 // It does so only when somebody asks.
 
 const (
-	// latelyMs is how long a group without members is still looked at, after its last member or its last commit.
+	// stoppedMs is how long a group without members is still looked at, after its last member or its last commit.
+	stoppedMs = 24 * 3_600_000
+	// Such a group counts as reading the topics for which it has committed within latelyMs of its last commit.
 	latelyMs = 15 * 60_000
 	// A survey takes this many groups, and this many partitions of each, by lag. It takes as many by the lag that stands still.
-	groupsPerOrder, partitionsPerOrder = 25, 8
+	groupsPerOrder, stoppedGroupsPerOrder, partitionsPerOrder = 25, 10, 8
 )
 
 // Ends has the high watermarks of partitions, by topic and partition.
@@ -46,32 +48,60 @@ func (o *offsets) topicsOf(id string) (topics []string) {
 // Candidates are the groups that may be behind. Their backlogs have no ages yet, because only the partitions' leaders
 // know whether records wait at an offset.
 type Candidates struct {
-	Groups  []condition.GroupProgress
-	LeftOut int // the further groups with lag
+	Groups []condition.GroupProgress
+	// The further groups with lag, with members and without.
+	LeftOut, StoppedLeftOut int
+}
+
+// groupChoice chooses among the groups with members and among those without separately, so that a crowd of finished
+// consumers cannot displace one that hangs.
+type groupChoice[T comparable] struct {
+	running, stopped shortlist[T]
+}
+
+func newGroupChoice[T comparable]() *groupChoice[T] {
+	return &groupChoice[T]{shortlist[T]{perOrder: groupsPerOrder}, shortlist[T]{perOrder: stoppedGroupsPerOrder}}
+}
+
+func (c *groupChoice[T]) offer(r ranked[T], hasMembers bool) {
+	if hasMembers {
+		c.running.offer(r)
+	} else {
+		c.stopped.offer(r)
+	}
+}
+
+func (c *groupChoice[T]) chosen() []ranked[T] {
+	return append(c.running.chosen(), c.stopped.chosen()...)
 }
 
 // Candidates chooses among the visible groups that have lag or dropouts. It calls isVisible on the shards' queues.
 func (s *Service) Candidates(ends Ends, isVisible func(id string) bool, done func(Candidates)) {
-	var total atomic.Int64
+	var running, stopped atomic.Int64
 	coordinator.Survey(s.runtime, func(sh *shard) (all []ranked[*condition.GroupProgress]) {
 		events, nowMs := sh.activity.byGroup(), sh.nowMs()
-		chosen, count := sh.shortlist(ends, isVisible, events, nowMs)
-		total.Add(count)
-		for _, c := range chosen {
+		choice := sh.shortlist(ends, isVisible, events, nowMs)
+		running.Add(int64(choice.running.offered))
+		stopped.Add(int64(choice.stopped.offered))
+		for _, c := range choice.chosen() {
 			p := sh.progressOf(sh.groups[c.item], events[hashOfName(c.item)], ends, nowMs)
 			all = append(all, ranked[*condition.GroupProgress]{&p, c.lag, c.stillLag})
 		}
 		return all
 	}, func(all []ranked[*condition.GroupProgress]) {
-		list := shortlist[*condition.GroupProgress]{perOrder: groupsPerOrder}
+		choice := newGroupChoice[*condition.GroupProgress]()
 		for _, c := range all {
-			list.offer(c)
+			choice.offer(c, c.item.Members > 0)
 		}
-		var result Candidates
-		for _, c := range list.chosen() {
+		result := Candidates{LeftOut: int(running.Load()), StoppedLeftOut: int(stopped.Load())}
+		for _, c := range choice.chosen() {
 			result.Groups = append(result.Groups, *c.item)
+			if c.item.Members > 0 {
+				result.LeftOut--
+			} else {
+				result.StoppedLeftOut--
+			}
 		}
-		result.LeftOut = int(total.Load()) - len(result.Groups)
 		done(result)
 	})
 }
@@ -87,9 +117,9 @@ func (s *Service) Describe(id string, ends Ends, done func(Candidates)) {
 	}, func(error) { done(Candidates{}) })
 }
 
-// shortlist chooses among a shard's groups, and counts those that it had to choose from. It allocates nothing for a group.
-func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[uint64][]event, nowMs int64) (_ []ranked[string], count int64) {
-	list := shortlist[string]{perOrder: groupsPerOrder}
+// shortlist chooses among a shard's groups. It allocates nothing for a group.
+func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[uint64][]event, nowMs int64) *groupChoice[string] {
+	choice := newGroupChoice[string]()
 	for id, g := range s.groups {
 		c := ranked[string]{item: id}
 		s.eachOffset(g, ends, nowMs, func(_ string, e offsetEntry, end, stillMs int64) {
@@ -102,11 +132,10 @@ func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[
 			c.lag = math.MaxInt64
 		}
 		if c.lag > 0 && isVisible(id) {
-			count++
-			list.offer(c)
+			choice.offer(c, g.memberCount() > 0)
 		}
 	}
-	return list.chosen(), count
+	return choice
 }
 
 func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) condition.GroupProgress {
@@ -136,7 +165,7 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 // rebalance has no current subscription, so its latest commits show what it reads.
 func (s *shard) eachOffset(g anyGroup, ends Ends, nowMs int64, visit func(topic string, e offsetEntry, end, stillMs int64)) {
 	offsets := s.offsets.committed[g.groupID()]
-	if offsets == nil || (g.isEmpty() && nowMs-max(g.lastChangeMs(), offsets.lastCommitMs) > latelyMs) {
+	if offsets == nil || (g.isEmpty() && nowMs-max(g.lastChangeMs(), offsets.lastCommitMs) > stoppedMs) {
 		return
 	}
 	isLate := func(e offsetEntry) bool { return offsets.lastCommitMs-e.commitTimeMs <= latelyMs }
@@ -171,10 +200,12 @@ func stillLag(lag, stillMs int64) int64 {
 // has less lag than a busy topic's sound one. It has stood still for less long than an idle group behind a transaction marker.
 type shortlist[T comparable] struct {
 	perOrder       int
+	offered        int
 	byLag, byStill []ranked[T]
 }
 
 func (l *shortlist[T]) offer(r ranked[T]) {
+	l.offered++
 	l.byLag = l.insert(l.byLag, r, func(r ranked[T]) int64 { return r.lag })
 	l.byStill = l.insert(l.byStill, r, func(r ranked[T]) int64 { return r.stillLag })
 }

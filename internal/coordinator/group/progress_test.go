@@ -28,7 +28,7 @@ func TestARepeatedCommitDoesNotMoveAnOffset(t *testing.T) {
 }
 
 func TestWhichGroupsAndTopicsHaveBacklogs(t *testing.T) {
-	const nowMs, long = 100 * latelyMs, 2 * latelyMs
+	const nowMs, long = 100 * stoppedMs, 2 * stoppedMs
 	reads := map[string]struct{}{"t": {}}
 	for name, c := range map[string]struct {
 		group       classicGroup
@@ -38,7 +38,7 @@ func TestWhichGroupsAndTopicsHaveBacklogs(t *testing.T) {
 		"members that have long stood still": {classicGroup{state: stable, subscribedTopics: reads}, long, 10},
 		"members that read another topic":    {classicGroup{state: stable, subscribedTopics: map[string]struct{}{}}, 1000, 0},
 		"members that are just starting":     {classicGroup{state: preparingRebalance}, long, 10},
-		"the last member has lately left":    {classicGroup{state: empty, stateTimeMs: nowMs - 60_000}, long, 10},
+		"the last member has lately left":    {classicGroup{state: empty, stateTimeMs: nowMs - stoppedMs + 60_000}, long, 10},
 		"the last member left long ago":      {classicGroup{state: empty, stateTimeMs: nowMs - long}, long, 0},
 		"commits without membership":         {classicGroup{state: empty, stateTimeMs: -1}, 1000, 10},
 	} {
@@ -57,20 +57,25 @@ func TestAQuietStuckGroupIsACandidateBesideBusyOnes(t *testing.T) {
 	const nowMs = 1_000_000
 	s := &shard{offsets: newOffsets(), groups: map[string]anyGroup{}}
 	add := func(id string, lag, stillMs int64) {
-		s.groups[id] = &classicGroup{id: id, state: stable, subscribedTopics: map[string]struct{}{"t": {}}}
+		s.groups[id] = &classicGroup{id: id, state: stable, subscribedTopics: map[string]struct{}{"t": {}}, members: []*member{nil}}
+		if strings.HasPrefix(id, "busy-stopped") {
+			s.groups[id] = &classicGroup{id: id, state: empty}
+		}
 		s.offsets.putCommitted(id, "t", 0, offset{offset: 10_000 - lag, commitTimeMs: nowMs - stillMs, expireTimeMs: -1})
 	}
 	for i := range 1000 {
 		add(fmt.Sprint("busy-", i), 500, 3000)
 		add(fmt.Sprint("busy-earlier-", i), 1, 900_000) // behind a marker
+		add(fmt.Sprint("busy-stopped-", i), 9999, 900_000)
 	}
 	add("stuck", 2, 90_000)
 	add("slow", 9000, 0)
 	add("idle", 0, 900_000)
 	add("hidden", 9000, 900_000)
-	chosen, count := s.shortlist(Ends{"t": {0: 10_000}}, func(id string) bool { return id != "hidden" }, nil, nowMs)
-	chosen = slices.DeleteFunc(chosen, func(r ranked[string]) bool { return strings.HasPrefix(r.item, "busy") })
-	if len(chosen) != 2 || chosen[0].item != "stuck" || chosen[1].item != "slow" || count != 2002 {
+	choice := s.shortlist(Ends{"t": {0: 10_000}}, func(id string) bool { return id != "hidden" }, nil, nowMs)
+	count := choice.running.offered
+	chosen := slices.DeleteFunc(choice.chosen(), func(r ranked[string]) bool { return strings.HasPrefix(r.item, "busy") })
+	if len(chosen) != 2 || chosen[0].item != "stuck" || chosen[1].item != "slow" || count != 2002 || choice.stopped.offered != 1000 {
 		t.Errorf("of %d groups, the candidates beside the busy ones are %v", count, chosen)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -57,7 +58,7 @@ func (r *request) groups() page {
 type groupPage struct {
 	Coordinator int32
 	Group       *inspect.GroupDetail
-	// Waiting has, for each of the group's offsets, the timestamp of the next batch to consume, or -1.
+	// Waiting has, for each of the group's offsets, a time at which the next record to consume had arrived, or -1.
 	Waiting []int64
 	Pager   pager
 	Gaps    []string
@@ -108,11 +109,10 @@ func (r *request) waitingSince(positions []inspect.Position) []int64 {
 		places = append(places, inspect.Place{TopicPartition: p.TopicPartition, Offset: p.Offset})
 	}
 	times := slices.Repeat([]int64{-1}, len(places))
-	for _, reply := range inspect.Timestamps.AskAll(r.ctx, r.node, r.unfencedBrokers(), places) {
-		for i := range min(len(times), len(reply.Value)) {
-			if positions[i].Lag > 0 {
-				times[i] = max(times[i], reply.Value[i])
-			}
+	ages, now := r.node.Ages(r.ctx, r.unfencedBrokers(), places), time.Now()
+	for i, at := range places {
+		if age, isKnown := ages[at]; isKnown && positions[i].Lag > 0 {
+			times[i] = now.Add(-age).UnixMilli()
 		}
 	}
 	return times

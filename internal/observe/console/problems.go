@@ -16,6 +16,19 @@ type problem struct {
 	Tone, Title, URL string
 	Reason, Remedy   string
 	Affected         diagnosis.Affected
+	// Row is the finding's row in the table of groups, or nil. With IsOnlyARow, the page shows nothing else of it.
+	Row        *diagnosis.GroupRow `json:",omitempty"`
+	IsOnlyARow bool                `json:",omitempty"`
+}
+
+// paragraphs selects the problems that a page describes in full.
+func paragraphs(all []problem) []problem {
+	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.IsOnlyARow })
+}
+
+// groupRows selects the problems that have a row in the table of groups.
+func groupRows(all []problem) []problem {
+	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.Row == nil })
 }
 
 // serious leaves out what is part of normal operation.
@@ -32,6 +45,7 @@ func (r *request) problems(withHistory bool) (all []problem, _ diagnosis.Summary
 	findings, summary := o.Diagnose()
 	for _, f := range findings {
 		p := problem{Tone: toneOf(f), Title: f.Title, Reason: sentences(f.Evidence), Remedy: sentences(f.Remedies), Affected: f.Affected}
+		p.Row, p.IsOnlyARow = f.Row(), f.IsOnlyARow()
 		if f.IsAboutQuorum() {
 			p.URL = "/quorum"
 		} else if f.Group != nil {

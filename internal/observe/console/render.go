@@ -26,7 +26,7 @@ var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"num": number[int64], "count": number[int], "plural": plural, "bytes": byteSize, "byteRate": byteRate, "duration": duration,
 		"ids": explain.IDs, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
-		"tone": tone,
+		"tone": tone, "paragraphs": paragraphs, "groupRows": groupRows,
 	}).ParseFS(assets, "templates/*.html"))
 })
 

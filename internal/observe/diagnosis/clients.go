@@ -16,9 +16,9 @@ import (
 // none of these findings makes the cluster unhealthy.
 
 const (
-	// The findings that are printed in full: the refusals that go on, those that have ended, and the groups.
+	// The findings that are printed: the refusals that go on, those that have ended, and the groups.
 	maxOngoing, maxPast = 20, 5
-	maxGroups           = 5
+	maxGroups           = 20
 	// maxTitles bounds the further findings that go on, of which only the titles are printed.
 	maxTitles = 50
 	// maxRefusals bounds the rows that one finding carries for programs.
@@ -229,7 +229,7 @@ func shorten(all []Finding) []Finding {
 		if isOmitted {
 			omitted++
 		}
-		if isOmitted && !f.isPast && len(titles) < maxTitles {
+		if isOmitted && !f.isPast && !f.IsOnlyARow() && len(titles) < maxTitles {
 			titles = append(titles, f.Title)
 		}
 		return isOmitted

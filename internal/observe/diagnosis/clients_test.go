@@ -120,23 +120,40 @@ func TestNoFindingIsTheCauseOfAnother(t *testing.T) {
 	denied.Request = "Fetch"
 	o := observing(1, denied)
 	o.Groups = []condition.GroupProgress{behind("billing", 2*time.Minute)}
-	expectText(t, o, `^\[1 client is being refused, and 1 group is 2m behind\]\nfailing Client "bystander".*\nnote Group "billing" is 2m behind in orders-0.*\n$`)
+	o.Groups[0].Backlogs[0].IsStuck = true
+	expectText(t, o, `^\[1 client is being refused, and group "billing" is stuck\]\nfailing Client "bystander".*\nnote Group "billing" is stuck at offset 0 of orders-0.*\n$`)
 }
 
 func behind(id string, age time.Duration) condition.GroupProgress {
 	return condition.GroupProgress{ID: id, Members: 1, Lag: 9, Backlogs: []condition.Backlog{{Topic: "orders", End: 9, Age: age}}}
 }
 
-func TestTheOldestBacklogsComeFirst(t *testing.T) {
+func TestStuckGroupsComeFirstAndAloneCount(t *testing.T) {
 	o := new(Observation)
-	for i := range 7 {
+	for i := range 22 {
 		o.Groups = append(o.Groups, behind(fmt.Sprint("g", i), time.Duration(i+1)*10*time.Minute))
 	}
-	o.Groups[6].Backlogs[0].IsBlocked = true
-	o.Groups[6].Backlogs[0].Transaction = &condition.Transaction{ID: "job", Age: time.Minute, Timeout: 15 * time.Minute}
-	expectText(t, o, `^\[7 groups are up to 1h10m behind\]\nnote Group "g6".*"job", which began 1m0s ago and times out in 14m0s.*\n(note Group .*\n){4}note The list leaves out .* 2 further`)
-	o.Groups[6].Members = 0
-	expectText(t, o, `^\[7 groups are up to 1h10m behind\]\nnote Group "g5"`)
+	o.Groups[21].Backlogs[0].IsBlocked = true
+	o.Groups[21].Backlogs[0].Transaction = &condition.Transaction{ID: "job", Age: time.Minute, Timeout: 15 * time.Minute}
+	expectText(t, o, `^\[\]\nnote Group "g21" is at least 3h40m behind.*"job", which began 1m0s ago and times out in 14m0s.*\n(note Group .*\n){19}note The list leaves out .* 2 further`)
+	o.Groups[21].Members = 0
+	o.Groups[0].Backlogs[0].IsStuck = true
+	if text := expectText(t, o, `^\[group "g0" is stuck\]\nnote Group "g0" is stuck.*\nnote Group "g20"`); regexp.MustCompile(`"g21"`).MatchString(text) {
+		t.Errorf("a group without members has displaced another:\n%s", text)
+	}
+	o.Groups[1].Backlogs[0].IsStuck = true
+	expectText(t, o, `^\[2 groups are stuck\]`)
+	if _, summary := o.Diagnose(); summary.GroupsBehind != 22 {
+		t.Errorf("%d groups count as behind, want 22", summary.GroupsBehind)
+	}
+}
+
+// Release 0.12.0 takes its ages from the records' timestamps.
+func TestTheAgesOfAnEarlierReleaseAreLeftOut(t *testing.T) {
+	survey := condition.GroupSurvey{HasAges: true, Groups: []condition.GroupProgress{behind("devices", 4*time.Hour), behind("billing", 4*time.Hour)}}
+	survey.Groups[1].Backlogs[0].Still = 2 * time.Minute
+	survey.Normalize()
+	expectText(t, &Observation{Groups: survey.Groups}, `^\[group "billing" is stuck\]\nnote Group "billing" is stuck at offset 0 of orders-0 \[it has 1 member and a lag of 9 its offset.*\n$`)
 }
 
 func TestOwnTrafficOfAnOlderNodeIsNoFinding(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 )
@@ -89,14 +88,14 @@ type Finding struct {
 type Summary struct {
 	// RefusedClients counts the clients with a refusal that goes on, and FailingApplications those whose work it ends.
 	RefusedClients, FailingApplications, GroupsBehind int
-	// Troubles is a phrase such as "2 clients are being refused, and 1 group is 2m behind", or "".
+	// Troubles is a phrase such as "2 clients are being refused, and 2 groups are stuck", or "".
 	Troubles string
 }
 
 func summarize(all []Finding) (s Summary) {
 	var phrases []string
 	var rebalancing int
-	var oldest time.Duration
+	var stuck []string
 	refused, failing := map[condition.Case]bool{}, map[condition.Case]bool{}
 	how := "being refused"
 	for _, f := range all {
@@ -115,17 +114,19 @@ func summarize(all []Finding) (s Summary) {
 		if f.Kind == groupRebalancing {
 			rebalancing++
 		}
-		if f.Group != nil && f.Group.Age() > 0 {
+		if f.Kind == groupStuck {
+			stuck = append(stuck, f.Group.ID)
+		}
+		if f.Group != nil && len(f.Group.Backlogs) > 0 {
 			s.GroupsBehind++
-			oldest = max(oldest, f.Group.Age())
 		}
 	}
 	s.RefusedClients, s.FailingApplications = len(refused), len(failing)
-	behind := roughly(oldest) + " behind"
-	if s.GroupsBehind > 1 {
-		behind = "up to " + behind
+	stuckGroups := counted(len(stuck), "group", "stuck")
+	if len(stuck) == 1 {
+		stuckGroups = []string{fmt.Sprintf("group %q is stuck", stuck[0])}
 	}
-	counts := slices.Concat(counted(len(refused), "client", how), counted(s.GroupsBehind, "group", behind), counted(rebalancing, "group", "rebalancing again and again"))
+	counts := slices.Concat(counted(len(refused), "client", how), stuckGroups, counted(rebalancing, "group", "rebalancing again and again"))
 	s.Troubles = strings.Join(append(counts, phrases...), ", and ")
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,20 +23,19 @@ func explainGroup(id string) []string {
 	return []string{"explain", "group", id}
 }
 
-// groupFindings puts first the group whose oldest unread record has waited longest. Groups without members come last, because
-// each finished run of a console consumer leaves one.
+// groupFindings puts first the groups that are stuck, then those that keep rebalancing, and those without members last,
+// because each finished run of a console consumer leaves one. Within each kind, the oldest unread record comes first.
 func (o *Observation) groupFindings() (all []Finding) {
 	rank := func(g condition.GroupProgress) int {
-		if g.Members == 0 {
-			return 1
-		}
-		return 0
+		return slices.Index([]bool{g.IsStuck(), g.Dropouts != nil, g.Members != 0, true}, true)
 	}
-	oldestFirst := func(a, b condition.GroupProgress) int {
+	byUrgency := func(a, b condition.GroupProgress) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Age(), a.Age()), cmp.Compare(a.ID, b.ID))
 	}
-	for _, g := range slices.SortedFunc(slices.Values(o.Groups), oldestFirst) {
-		all = append(all, groupFinding(g))
+	for _, g := range slices.SortedFunc(slices.Values(o.Groups), byUrgency) {
+		if len(g.Backlogs) > 0 || g.Dropouts != nil {
+			all = append(all, groupFinding(g))
+		}
 	}
 	return all
 }
@@ -49,35 +49,90 @@ func groupFinding(g condition.GroupProgress) Finding {
 			"It is removed if its process or its network pauses for longer than session.timeout.ms"}
 		return f
 	}
-	oldest := g.Backlogs[0]
-	f.Title = fmt.Sprintf("Group %q is %s behind in %s-%d", g.ID, roughly(oldest.Age), oldest.Topic, oldest.Partition)
+	first := g.Backlogs[0]
+	f.Title = fmt.Sprintf("Group %q is %sbehind in %s", g.ID, atLeast(first.Age, " "), partitionOf(first))
 	switch {
-	case oldest.IsBlocked:
+	case first.IsStuck:
+		f.Kind = groupStuck
+		f.Title = fmt.Sprintf("Group %q is stuck at offset %d of %s", g.ID, first.Offset, partitionOf(first))
+		f.Remedies = []string{"if it should have committed by now, read the log of the consumer that owns the partition"}
+	case first.IsBlocked:
 		f.Kind = groupBlocked
 		f.Title += ", at an open transaction"
 		f.Remedies = []string{"if that is longer than the producer should take, read its log; the records are released when it commits"}
 	case g.Members == 0:
 		f.Title += ", and has no members"
 		f.Remedies = []string{"if its consumers should run, read in their log why they have stopped, and start them; consumers that assign their own partitions are no members"}
-	case oldest.Still >= condition.BehindAfter:
-		f.Kind = groupStuck
-		f.Remedies = []string{"if it should have committed by now, read the log of the consumer that owns the partition"}
 	default:
-		f.Remedies = []string{"if it should be closer, make the consumers faster, or run more of them, up to one for each partition"}
+		f.Remedies = []string{"if it should be closer, make the consumer of that partition faster; a further consumer helps only if this one reads other partitions too"}
 	}
 	return f
 }
 
-// roughly prints an age of at least a minute, such as "2m" or "1h5m".
-func roughly(age time.Duration) string {
-	return strings.TrimSuffix(age.Round(time.Minute).String(), "0s")
+// GroupRow is a row of the table of the groups that are behind. A value that is unknown is "-".
+type GroupRow struct {
+	Group, Members, Lag string
+	// Partition is the one in which the group is stuck, or has its oldest unread record. Still and Age are about that partition.
+	Partition, Still, Age string
+	State                 string
+}
+
+// Row returns a finding's row in the table of groups, or nil if it has none.
+func (f Finding) Row() *GroupRow {
+	g := f.Group
+	if g == nil || len(g.Backlogs) == 0 {
+		return nil
+	}
+	first := g.Backlogs[0]
+	row := &GroupRow{Group: g.ID, Members: "-", Lag: "-", Partition: partitionOf(first), Still: roughly(first.Still), Age: "-"}
+	if g.Members >= 0 {
+		row.Members, row.Lag = strconv.Itoa(g.Members), strconv.FormatInt(g.Lag, 10)
+	}
+	if first.Age > 0 {
+		row.Age = roughly(first.Age)
+	}
+	switch {
+	case first.IsStuck:
+		row.State = "stuck"
+	case g.Dropouts != nil:
+		row.State = "keeps rebalancing"
+	case first.IsBlocked:
+		row.State = "waits for " + transactionAt(first)
+	case g.Members == 0:
+		row.State = "no members"
+	case g.IsStarting:
+		row.State = "has just started"
+	}
+	return row
+}
+
+// IsOnlyARow reports whether the table of groups is all that a report shows of a finding. A group that is slow, stopped or
+// waiting for a transaction is often meant to be so.
+func (f Finding) IsOnlyARow() bool { return f.Kind == groupBehind || f.Kind == groupBlocked }
+
+func partitionOf(b condition.Backlog) string { return fmt.Sprintf("%s-%d", b.Topic, b.Partition) }
+
+// atLeast prints an age and a suffix, or nothing if the age is unknown.
+func atLeast(age time.Duration, suffix string) string {
+	if age <= 0 {
+		return ""
+	}
+	return "at least " + roughly(age) + suffix
+}
+
+// roughly prints a duration such as "20s", "2m" or "1h5m". It rounds down, because an age is a lower bound.
+func roughly(d time.Duration) string {
+	if d < time.Minute {
+		return d.Truncate(time.Second).String()
+	}
+	return strings.TrimSuffix(d.Truncate(time.Minute).String(), "0s")
 }
 
 // GroupHistory describes a group's backlogs and its recent rebalances, one fact in each line.
 func GroupHistory(g condition.GroupProgress) (lines []string) {
 	if len(g.Backlogs) > 0 && g.Members >= 0 {
-		lines = append(lines, fmt.Sprintf("it has %s and a lag of %d; by the records' timestamps, its oldest unread record has waited %v, and an offset last moved %v ago",
-			plural.Count(g.Members, "member"), g.Lag, g.Age().Round(time.Second), g.Still.Round(time.Second)))
+		lines = append(lines, fmt.Sprintf("it has %s and a lag of %d%s",
+			plural.Count(g.Members, "member"), g.Lag, labelled("; its oldest unread record has waited ", atLeast(g.Age(), ""))))
 	}
 	for _, b := range g.Backlogs[:min(len(g.Backlogs), MaxEvidence)] {
 		lines = append(lines, fmt.Sprintf("its offset in %s-%d has been %d for %v, and the partition ends at %d%s",

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // This file has the queries with which a group coordinator asks the leaders of partitions what waits for its groups.
@@ -41,19 +42,40 @@ var ledEnds = defineOnBroker("ends", func(i *Inspector, _ context.Context, topic
 // backlog describes the records from an offset to the high watermark.
 type backlog struct {
 	Place
-	// Oldest and Newest say how long ago the first and the last batch were written. Release 0.11.0 reads Newest.
+	// Oldest and Newest say how long ago the first and the last batch have arrived, at least. Release 0.11.0 reads Newest.
 	Oldest, Newest time.Duration
+	// Stable is the part of Oldest in which no open transaction has held the first batch back. It is nil from earlier releases.
+	Stable *time.Duration `json:",omitempty"`
 	// IsBlocked is set if read_committed consumers wait at the first batch. Producer then has the open transaction's producer id.
 	IsBlocked bool
 	Producer  *int64 `json:",omitempty"`
 }
 
+// ages returns Oldest and Stable. The Oldest of release 0.12.0 comes from the records' timestamps, so its Newest stands in.
+func (b backlog) ages() storage.RecordAges {
+	if b.Stable == nil {
+		return storage.RecordAges{Stored: b.Newest, Stable: b.Newest}
+	}
+	return storage.RecordAges{Stored: b.Oldest, Stable: *b.Stable}
+}
+
+// Ages returns how long the first unread record at each place has waited, at least. It leaves out a place at which no record
+// waits, or whose leader does not tell.
+func (i *Inspector) Ages(ctx context.Context, brokers []int32, places []Place) map[Place]time.Duration {
+	ages := map[Place]time.Duration{}
+	for _, reply := range backlogsAt.AskAll(ctx, i, brokers, places) {
+		for _, b := range reply.Value {
+			ages[b.Place] = b.ages().Stored
+		}
+	}
+	return ages
+}
+
 // backlogsAt describes the backlog at each place whose partition the broker leads, and at which records wait.
 var backlogsAt = defineOnBroker("backlogs", func(i *Inspector, ctx context.Context, places []Place) (all []backlog, _ error) {
-	nowMs := i.n.Env().Now().UnixMilli()
 	for _, at := range places {
 		if p, log := i.replica(at.Topic, at.Partition); log != nil && p.IsLeader() && ctx.Err() == nil {
-			if b, exists := readBacklog(log, at, nowMs); exists {
+			if b, exists := readBacklog(log, at); exists {
 				all = append(all, b)
 			}
 		}
@@ -63,18 +85,13 @@ var backlogsAt = defineOnBroker("backlogs", func(i *Inspector, ctx context.Conte
 
 // readBacklog passes transaction markers and aborted batches. librdkafka commits no offset for them, so an idle group
 // can have lag for ever.
-func readBacklog(log replica.Log, at Place, nowMs int64) (_ backlog, exists bool) {
-	first := nearestRecords(log, max(at.Offset, log.LocalStartOffset()), record.Batch.NextOffset)
+func readBacklog(log replica.Log, at Place) (_ backlog, exists bool) {
+	first := nextRecords(log, max(at.Offset, log.LocalStartOffset()))
 	if first == nil {
 		return backlog{}, false
 	}
-	// Producers choose the timestamps, and a mirror's or a stream processor's can be hours old. So the timestamps give only
-	// the distance from the first batch to the last, and the log knows when that one has arrived.
-	idleMs, spanMs := nowMs-log.LastAppendMs(), int64(0)
-	if last := nearestRecords(log, log.HighWatermark()-1, func(b record.Batch) int64 { return b.BaseOffset() - 1 }); last != nil {
-		spanMs = min(max(last.MaxTimestamp()-first.MaxTimestamp(), 0), nowMs)
-	}
-	b := backlog{Place: at, Oldest: duration.Millis(idleMs + spanMs), Newest: duration.Millis(idleMs)}
+	ages := log.AgesAt(first.BaseOffset())
+	b := backlog{Place: at, Oldest: ages.Stored, Newest: log.AgesAt(log.HighWatermark() - 1).Stored, Stable: &ages.Stable}
 	// A group whose offset is beyond the transaction's start does not wait for transactions.
 	if open := log.OpenTransactions(); len(open) > 0 && at.Offset <= open[0].TxnStart && first.BaseOffset() >= open[0].TxnStart {
 		b.IsBlocked, b.Producer = true, &open[0].ID
@@ -82,11 +99,11 @@ func readBacklog(log replica.Log, at Place, nowMs int64) (_ backlog, exists bool
 	return b, true
 }
 
-// maxSkippedBatches bounds the markers and aborted batches that nearestRecords passes.
+// maxSkippedBatches bounds the markers and aborted batches that nextRecords passes.
 const maxSkippedBatches = 16
 
-// nearestRecords returns the header of the first batch with records for consumers, from an offset on in the direction of step, or nil.
-func nearestRecords(log replica.Log, offset int64, step func(record.Batch) int64) record.Batch {
+// nextRecords returns the header of the first batch with records for consumers from an offset on, or nil.
+func nextRecords(log replica.Log, offset int64) record.Batch {
 	for range maxSkippedBatches {
 		b, _, err := readBatch(log, offset, 0)
 		if err != nil || b == nil {
@@ -95,7 +112,7 @@ func nearestRecords(log replica.Log, offset int64, step func(record.Batch) int64
 		if !b.IsControl() && !aborted(log, b) {
 			return b
 		}
-		offset = step(b)
+		offset = b.NextOffset()
 	}
 	return nil
 }

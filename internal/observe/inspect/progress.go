@@ -41,7 +41,7 @@ func (i *Inspector) surveyGroups(request *rpc.Context, query condition.Query, do
 	go func() {
 		survey, err := Progress.local(context.Background(), i, of)
 		if err != nil {
-			survey = condition.GroupSurvey{HasAges: true, Gaps: []string{"all of them: " + err.Error()}}
+			survey = condition.GroupSurvey{HasAges: true, HasOwnClock: true, Gaps: []string{"all of them: " + err.Error()}}
 		}
 		done(&survey)
 	}()
@@ -49,6 +49,7 @@ func (i *Inspector) surveyGroups(request *rpc.Context, query condition.Query, do
 
 func (i *Inspector) progress(ctx context.Context, of ProgressOf) (survey condition.GroupSurvey, _ error) {
 	survey.HasAges = true
+	survey.HasOwnClock = true
 	access := i.Context(of.Viewer)
 	mayDescribe := func(id string) bool { return access.May(acl.Describe, acl.ResourceGroup, id) }
 	if of.ID == "" && !of.WantsFacts {
@@ -78,29 +79,44 @@ func (i *Inspector) progress(ctx context.Context, of ProgressOf) (survey conditi
 	transactions := i.transactionsOf(ctx, of, backlogs)
 	for _, g := range candidates.Groups {
 		g.ID = Clip(g.ID)
-		g.Backlogs = withAges(g.Backlogs, backlogs, transactions)
+		g.Backlogs = withAges(g, backlogs, transactions)
 		if len(g.Backlogs) > 0 || g.Dropouts != nil || of.ID != "" {
 			survey.Groups = append(survey.Groups, g)
 		}
 	}
-	if candidates.LeftOut > 0 {
-		survey.Gaps = append(survey.Gaps, fmt.Sprintf("%d that have no more lag, moving or standing still, than the %d that were checked",
-			candidates.LeftOut, len(candidates.Groups)))
-	}
+	noteLeftOut(&survey, candidates.LeftOut, "with members")
+	noteLeftOut(&survey, candidates.StoppedLeftOut, "without members")
 	return survey, nil
 }
 
-// withAges adds what the leaders have read, and keeps the partitions that are behind, the oldest first.
-func withAges(all []condition.Backlog, backlogs map[Place]backlog, transactions map[int64]*condition.Transaction) []condition.Backlog {
-	for k, b := range all {
+func noteLeftOut(survey *condition.GroupSurvey, count int, kind string) {
+	if count > 0 {
+		survey.Gaps = append(survey.Gaps, fmt.Sprintf("%d %s, which have no more lag, moving or standing still, than those that were checked", count, kind))
+	}
+}
+
+// withAges adds what the leaders have read to a group's backlogs, and keeps those that are behind.
+func withAges(g condition.GroupProgress, backlogs map[Place]backlog, transactions map[int64]*condition.Transaction) []condition.Backlog {
+	var stuck, others []condition.Backlog
+	for _, b := range g.Backlogs {
 		read := backlogs[placeOf(b)]
-		all[k].Age, all[k].IsBlocked = read.Oldest, read.IsBlocked
+		ages := read.ages()
+		b.Age, b.IsBlocked = ages.Stored, read.IsBlocked
+		b.IsStuck = g.Members > 0 && !g.IsStarting && !b.IsBlocked && min(b.Still, ages.Stable) >= condition.BehindAfter
 		if read.Producer != nil {
-			all[k].Transaction = transactions[*read.Producer]
+			b.Transaction = transactions[*read.Producer]
+		}
+		switch {
+		case b.IsStuck:
+			stuck = append(stuck, b)
+		case b.Age >= condition.BehindAfter:
+			others = append(others, b)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b condition.Backlog) int { return cmp.Compare(b.Age, a.Age) })
-	return slices.DeleteFunc(all, func(b condition.Backlog) bool { return b.Age < condition.BehindAfter })
+	oldestFirst := func(a, b condition.Backlog) int { return cmp.Compare(b.Age, a.Age) }
+	slices.SortStableFunc(stuck, oldestFirst)
+	slices.SortStableFunc(others, oldestFirst)
+	return append(stuck, others...)
 }
 
 func placeOf(b condition.Backlog) Place {
@@ -172,7 +188,7 @@ func (i *Inspector) backlogsOf(ctx context.Context, leaders []int32, groups []co
 func (i *Inspector) transactionsOf(ctx context.Context, of ProgressOf, backlogs map[Place]backlog) map[int64]*condition.Transaction {
 	producers := map[int64]bool{}
 	for _, b := range backlogs {
-		if b.Producer != nil && b.Oldest >= condition.BehindAfter {
+		if b.Producer != nil && b.ages().Stored >= condition.BehindAfter {
 			producers[*b.Producer] = true
 		}
 	}

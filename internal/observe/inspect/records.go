@@ -191,18 +191,3 @@ func describeRecord(b record.Batch, r *record.Record, aborted bool) Record {
 	}
 	return out
 }
-
-// Timestamps returns, for up to PageSize places, the largest timestamp of the batch there. It is -1
-// for a partition that the broker does not lead, and for an offset in remote storage.
-var Timestamps = defineOnBroker("timestamps", func(i *Inspector, _ context.Context, places []Place) (all []int64, _ error) {
-	for _, at := range firstPage(places) {
-		timestamp := record.NoTimestamp
-		if p, log := i.replica(at.Topic, at.Partition); log != nil && p.IsLeader() {
-			if b, _, err := readBatch(log, max(at.Offset, log.StartOffset()), 0); err == nil && b != nil {
-				timestamp = b.MaxTimestamp()
-			}
-		}
-		all = append(all, timestamp)
-	}
-	return all, nil
-})
