@@ -35,7 +35,9 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-func isOwn(d *Def) bool { return strings.HasPrefix(d.Name, "ottla.") || d.Doc != "" }
+func isOwn(d *Def) bool {
+	return strings.HasPrefix(d.Name, "ottla.") || (d.Scope == ScopeNode && d.Doc != "")
+}
 
 func ownTable(t *testing.T) string {
 	var b strings.Builder
@@ -61,7 +63,12 @@ func ownTable(t *testing.T) string {
 
 func referenceTable(title string, scope Scope) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Update mode | Status |\n|---|---|---|---|---|\n", title)
+	hasDocs := Defs(scope)[0].Doc != "" && scope != ScopeNode // these settings are all dynamic
+	if hasDocs {
+		fmt.Fprintf(&b, "\n## %s\n\nThese settings change at run time.\n\n| Key | Type | Default | Status | What it does |\n|---|---|---|---|---|\n", title)
+	} else {
+		fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Update mode | Status |\n|---|---|---|---|---|\n", title)
+	}
 	for _, d := range Defs(scope) {
 		if isOwn(d) {
 			continue
@@ -77,7 +84,11 @@ func referenceTable(title string, scope Scope) string {
 			Effective: "effective", NotApplicable: "not applicable: ", Unsupported: "**unsupported**: ",
 			Refused: "**unsupported, stops the start**: ",
 		}[d.Status]
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s%s |\n", d.Name, strings.ToLower(string(d.Type)), value, mode, status, d.Reason)
+		last := mode + " | " + status + d.Reason
+		if hasDocs {
+			last = status + d.Reason + " | " + d.Doc
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", d.Name, strings.ToLower(string(d.Type)), value, last)
 	}
 	return b.String()
 }

@@ -181,3 +181,18 @@ func TestAnUnknownResourceTypeFailsAllOfDescribeConfigs(t *testing.T) {
 	}
 	is(t, "results", strings.Join(got, ", "), "t INVALID_REQUEST 0, x INVALID_REQUEST 0")
 }
+
+func TestDocumentationComesOnRequest(t *testing.T) {
+	n := start(t)
+	n.create("t", 1)
+	for _, isWanted := range []bool{true, false} {
+		req := &protocol.DescribeConfigsRequest{IncludeDocumentation: isWanted, Resources: []protocol.DescribeConfigsRequestDescribeConfigsResource{
+			{ResourceType: ofTopic, ResourceName: "t", ConfigurationKeys: []string{"retention.ms"}},
+			{ResourceType: ofBroker, ResourceName: "1", ConfigurationKeys: []string{"num.partitions"}},
+		}}
+		for _, r := range ask[*protocol.DescribeConfigsResponse](n.dial(), 4, req).Results {
+			text := r.Configs[0].Documentation
+			is(t, r.Configs[0].Name+" is documented", text != nil && *text != "", isWanted)
+		}
+	}
+}

@@ -117,7 +117,7 @@ func allSettingTrials() (all []settingTrials, settings int) {
 	}
 	for scope := range settingOwners {
 		for _, d := range config.Defs(scope) {
-			if d.Doc == "" { // only Ottla's own settings have one
+			if d.Doc == "" || scope != config.ScopeNode { // of a node's settings, only Ottla's own have one
 				add(scope, trialValues(d), d.Name)
 				settings++
 			}

@@ -35,7 +35,7 @@ const (
 )
 
 // DescribeConfigs handles API key 32, versions 1–4. v1 adds synonyms (KIP-226). v3 adds types and
-// documentation (KIP-569); the documentation is always null here. Each config comes with its
+// documentation (KIP-569). Each config comes with its
 // sources in order of precedence, and sensitive values are null.
 //
 // Errors by resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION (an illegal name), and
@@ -46,6 +46,7 @@ func (m *Manager) DescribeConfigs(
 ) {
 	resp := protocol.NewDescribeConfigsResponse()
 	d := describer{cfg: m.cfg, img: m.image(), levels: m.Levels, includeSynonyms: req.IncludeSynonyms}
+	d.includeDocumentation = req.IncludeDocumentation
 	d.layers = d.img.Configs.Layers(m.cfg)
 	unknown := slices.IndexFunc(req.Resources, func(r protocol.DescribeConfigsRequestDescribeConfigsResource) bool {
 		return !image.IsResourceType(r.ResourceType)
@@ -81,19 +82,23 @@ func costOf(result describedResource) (configs int) {
 			size += len(*c.Value)
 		}
 		configs += 1 + size/bytesPerConfig*(1+len(c.Synonyms))
+		if c.Documentation != nil {
+			configs += len(*c.Documentation) / bytesPerConfig
+		}
 	}
 	return configs
 }
 
 // describer describes resources from one image (Kafka's ConfigHelper).
 type describer struct {
-	cfg             *config.Node
-	img             *image.Image
-	layers          config.Layers
-	levels          *logging.Levels
-	includeSynonyms bool
-	cost            int      // of the response so far, in configs
-	keys            []string // the requested keys, sorted; empty for all
+	cfg                  *config.Node
+	img                  *image.Image
+	layers               config.Layers
+	levels               *logging.Levels
+	includeSynonyms      bool
+	includeDocumentation bool
+	cost                 int      // of the response so far, in configs
+	keys                 []string // the requested keys, sorted; empty for all
 }
 
 func (d *describer) describe(r *describedResource) {
@@ -378,6 +383,9 @@ func (d *describer) add(r *describedResource, in describedConfig) {
 	}
 	if len(in.synonyms) > 0 {
 		c.ConfigSource = in.synonyms[0].Source
+	}
+	if d.includeDocumentation && in.def != nil {
+		c.Documentation = new(in.def.Documentation())
 	}
 	if d.includeSynonyms {
 		c.Synonyms = in.synonyms
