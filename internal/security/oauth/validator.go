@@ -3,6 +3,7 @@ package oauth
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -66,7 +67,14 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 	if json.Unmarshal(payload, &claims) != nil || json.Unmarshal(payload, &all) != nil || claims.Expiry == nil {
 		return "", expires, errors.New("the token's claims are malformed, or lack exp")
 	}
-	if !v.unsecured {
+	expires = claims.Expiry.Time()
+	if v.unsecured {
+		expires = withFraction(expires, all["exp"])
+		if time.Since(expires) >= v.skew {
+			return "", time.Time{}, jwt.ErrExpired
+		}
+		claims.Expiry = nil // the library would judge it in whole seconds
+	} else {
 		claims.IssuedAt = nil // it only informs (RFC 7519), and the provider's clock may be ahead
 	}
 	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
@@ -82,7 +90,15 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 			return "", expires, fmt.Errorf("the token lacks the scope %s", required)
 		}
 	}
-	return user, claims.Expiry.Time(), nil
+	return user, expires, nil
+}
+
+// withFraction adds the milliseconds of a time claim to its whole seconds. Java and librdkafka write them into unsigned tokens.
+func withFraction(whole time.Time, claim json.RawMessage) time.Time {
+	var seconds float64
+	_ = json.Unmarshal(claim, &seconds) // it has been parsed as a number
+	_, fraction := math.Modf(seconds)
+	return whole.Add(duration.Millis(int64(math.Round(1000 * fraction))))
 }
 
 // subject returns the user that a claim names. As in Java, only ASCII blanks and control characters
