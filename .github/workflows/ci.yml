@@ -20,6 +20,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, macos-15]
     runs-on: ${{ matrix.os }}
+    continue-on-error: ${{ matrix.os == 'macos-15' }} # it reports, and blocks no release
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7

@@ -27,6 +27,7 @@ jobs:
           - grid
           - publish
     runs-on: ubuntu-24.04
+    continue-on-error: ${{ matrix.steps == 'grid' }} # it compares times, which a shared runner disturbs
     timeout-minutes: 180
     container:
       image: golang:1.26-bookworm
