@@ -21,7 +21,8 @@ const (
 	// Such a group counts as reading the topics for which it has committed within latelyMs of its last commit.
 	latelyMs = 15 * 60_000
 	// A survey takes this many groups, and this many partitions of each, by lag. It takes as many by the lag that stands still.
-	groupsPerOrder, stoppedGroupsPerOrder, partitionsPerOrder = 25, 10, 8
+	groupsPerOrder, partitionsPerOrder = 25, 8
+	stoppedGroupsPerOrder              = 10
 )
 
 // Ends has the high watermarks of partitions, by topic and partition.
