@@ -410,7 +410,7 @@ func (ld *loader) warnOfGap(i int, end int64) {
 	// A copy of a compacted log has a history, although its own cleaner may never have run.
 	isCompacted := ld.opts.Compacted || ld.hasFile(layout.CompactionHistoryFile)
 	if i+1 < len(ld.segments) && ld.segments[i+1].Base > end && !isCompacted {
-		ld.l.logger.Warn("Log has a gap; unless the topic was compacted, these records are lost", "partition", ld.l.tp,
+		ld.l.logger.Warn("Log has a gap; unless the topic was compacted, this replica has lost these records", "partition", ld.l.tp,
 			"fromOffset", end, "toOffset", ld.segments[i+1].Base-1, "file", ld.segments[i].Path(layout.LogSuffix))
 	}
 }
