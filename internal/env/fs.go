@@ -40,6 +40,8 @@ type FS interface {
 	Usage(dir string) (total, usable int64, err error)
 	// IsNoSpace reports whether a call has failed because the disk is full or a quota is exceeded.
 	IsNoSpace(err error) bool
+	// IsNameTooLong reports whether a call has failed because a file name or a path is too long.
+	IsNameTooLong(err error) bool
 	// FileLimit returns the number of files and sockets that the process may have open.
 	FileLimit() int
 }

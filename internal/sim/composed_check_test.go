@@ -121,7 +121,9 @@ func (c contents) addBatches(data []byte) (next int64, intact bool) {
 func (l *partitionLedger) segmentFiles(m *Member) []string {
 	return slices.DeleteFunc(m.Machine.Disk().Files(), func(name string) bool {
 		dir, _, _ := strings.Cut(path.Base(path.Dir(name)), ".")
-		return dir != l.String() || !strings.HasSuffix(name, ".log") || strings.HasSuffix(path.Dir(name), "-delete")
+		topic, isOfIndex := strings.CutSuffix(dir, fmt.Sprint("-", l.index))
+		isOfTopic := topic == l.topic || (strings.HasSuffix(path.Dir(name), "-stray") && strings.HasPrefix(l.topic, topic)) // it may be shortened
+		return !isOfIndex || !isOfTopic || !strings.HasSuffix(name, ".log") || strings.HasSuffix(path.Dir(name), "-delete")
 	})
 }
 
@@ -376,7 +378,7 @@ func (r *composedRun) compareRecords(l *partitionLedger, found contents, where s
 // checkGroup checks that the coordinator serves, with the last offset that it acknowledged or a later one.
 func (r *composedRun) checkGroup() error {
 	req := protocol.NewOffsetFetchRequest()
-	req.GroupId, req.Topics = composedGroup, []protocol.OffsetFetchRequestTopic{{Name: WorkloadTopic, PartitionIndexes: []int32{0}}}
+	req.GroupId, req.Topics = r.plan.group(), []protocol.OffsetFetchRequestTopic{{Name: r.plan.topic(), PartitionIndexes: []int32{0}}}
 	var err error
 	for began := r.Now(); r.Now()-began < time.Minute; r.RunFor(time.Second) {
 		var resp protocol.Response

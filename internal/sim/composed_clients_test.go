@@ -64,7 +64,7 @@ func (w *composedWriter) send(rec *sentRecord, valueBytes int) {
 		if req == nil {
 			req = w.request(rec, valueBytes)
 		}
-		if resp, ok := Call[*protocol.ProduceResponse](w.Actor, w.Leader(WorkloadTopic, w.ledger.index)(), 9, req); ok {
+		if resp, ok := Call[*protocol.ProduceResponse](w.Actor, w.Leader(w.ledger.topic, w.ledger.index)(), 9, req); ok {
 			switch p := resp.Responses[0].PartitionResponses[0]; {
 			case p.ErrorCode == kerr.None:
 				rec.isAcked, rec.offset = true, p.BaseOffset
@@ -112,7 +112,7 @@ func (w *composedWriter) request(rec *sentRecord, valueBytes int) *protocol.Prod
 	batch, err := b.Build()
 	w.Fail(err)
 	return &protocol.ProduceRequest{Acks: w.acks, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{
-		{Name: WorkloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: w.ledger.index, Records: batch}}},
+		{Name: w.ledger.topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: w.ledger.index, Records: batch}}},
 	}}
 }
 
@@ -130,9 +130,9 @@ func (r *composedRun) burst(l *partitionLedger, records, valueBytes int) {
 func (r *composedRun) commitOffsets(a *Actor) {
 	for ; !a.Stopping; a.Sleep(time.Second) {
 		offset, req := int64(a.Now()/time.Millisecond), protocol.NewOffsetCommitRequest()
-		req.GroupId = composedGroup
+		req.GroupId = r.plan.group()
 		req.Topics = []protocol.OffsetCommitRequestTopic{{
-			Name: WorkloadTopic, Partitions: []protocol.OffsetCommitRequestPartition{{CommittedOffset: offset}},
+			Name: r.plan.topic(), Partitions: []protocol.OffsetCommitRequestPartition{{CommittedOffset: offset}},
 		}}
 		resp, ok := Call[*protocol.OffsetCommitResponse](a, a.Leader(group.OffsetsTopic, 0)(), 8, req)
 		if ok && resp.Topics[0].Partitions[0].ErrorCode == kerr.None {

@@ -95,6 +95,21 @@ type composedPlan struct {
 	throttled        string // "leader" or "follower" if the topic is under that throttle
 	withoutELR       bool
 	missesNothing    bool // no replica misses a deletion
+	hasLongNames     bool
+}
+
+func (p *composedPlan) topic() string {
+	if p.hasLongNames {
+		return LongestTopic
+	}
+	return WorkloadTopic
+}
+
+func (p *composedPlan) group() string {
+	if p.hasLongNames {
+		return longestID("g")
+	}
+	return "g"
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
@@ -138,7 +153,7 @@ func drawStreamingPlan(seed uint64, rand *envsim.Rand) composedPlan {
 	return p
 }
 
-// composedRun is a cluster with the topic WorkloadTopic, a consumer group, and their clients.
+// composedRun is a cluster with a topic, a consumer group, and their clients.
 type composedRun struct {
 	*WorkloadRun
 	plan    composedPlan
@@ -166,10 +181,7 @@ type composedRun struct {
 	copyCompactedTo int64 // how far all replicas were compacted when interruptCopy last added one
 }
 
-const (
-	composedGroup  = "g"
-	superviseEvery = 20 * time.Millisecond
-)
+const superviseEvery = 20 * time.Millisecond
 
 func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) composedPlan) (*composedRun, error) {
 	plan := draw(seed, envsim.NewWorld(seed, envsim.Options{}).Workload)
@@ -200,8 +212,12 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	if plan.throttled != "" {
 		configs = append(configs, plan.throttled+".replication.throttled.replicas=*")
 	}
-	if err := cmp.Or(c.StartAll(), c.CreateTopic(WorkloadTopic, plan.partitions, int16(plan.replicas), configs...),
-		c.CreateTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", "internal.segment.bytes=1500")); err != nil {
+	offsetsSegmentBytes := 1500
+	if plan.hasLongNames {
+		offsetsSegmentBytes = 200_000 // a few commits of that group
+	}
+	if err := cmp.Or(c.StartAll(), c.CreateTopic(plan.topic(), plan.partitions, int16(plan.replicas), configs...),
+		c.CreateTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", fmt.Sprint("internal.segment.bytes=", offsetsSegmentBytes))); err != nil {
 		return r, err
 	}
 	if plan.withoutELR {
@@ -212,7 +228,7 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	}
 	r.RunFor(time.Second)
 	for p := range plan.partitions {
-		r.ledgers = append(r.ledgers, newPartitionLedger(WorkloadTopic, p))
+		r.ledgers = append(r.ledgers, newPartitionLedger(plan.topic(), p))
 	}
 	r.eachBrokerLink(func(from, to *Member) { r.SetShape(from.Name, to.Name, plan.link) })
 	r.supervise()

@@ -71,7 +71,7 @@ func topicOptions(r *config.RemoteStorage) metalog.TopicOptions {
 
 func layoutOf(r *config.RemoteStorage) objects.Layout {
 	if r.AivenLayout {
-		return objects.Aiven{KeyPrefix: r.KeyPrefix, ChunkBytes: r.Long("chunk.size")}
+		return objects.Aiven{KeyPrefix: r.KeyPrefix, ChunkBytes: r.Long("chunk.size"), IsInDirectory: r.Dir != ""}
 	}
 	return objects.Local{}
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,3 +98,6 @@ func CreateOn(topic string, replicas []int32) *protocol.CreateTopicsRequest {
 }
 
 var ControllersDefaults = []string{"num.partitions=5", "default.replication.factor=2"}
+
+// LongestTopic has the greatest length that the name of a topic may have.
+var LongestTopic = strings.Repeat("n", 249)

@@ -1,12 +1,14 @@
 package usage
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -55,7 +57,10 @@ func (r *relocator) apply(img *image.Image) {
 }
 
 func (r *relocator) logFailure(p *replica.Partition, err error) {
-	if err != nil {
+	if errors.Is(err, kerr.InvalidTopicException) {
+		r.logger.Warn("Cannot move a replica with so long a name between directories for the balancer",
+			"topic", p.Topic, "partition", p.Index, "error", err)
+	} else if err != nil {
 		r.logger.Warn("Cannot move a replica between directories for the balancer; check the disks",
 			"topic", p.Topic, "partition", p.Index, "error", err)
 	}

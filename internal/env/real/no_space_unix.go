@@ -10,3 +10,5 @@ import (
 func (osFS) IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
+
+func (osFS) IsNameTooLong(err error) bool { return errors.Is(err, syscall.ENAMETOOLONG) }

@@ -29,6 +29,7 @@ type disk struct {
 	locks           map[*inode]bool
 	wholeFiles      float64 // see Disk.SetWholeFileCrashes
 	ignoresCase     bool    // see Disk.IgnoreCase
+	maxNameBytes    int     // see Disk.SetMaxNameBytes
 }
 
 // inode is a file or a directory.
@@ -62,7 +63,7 @@ type entryChange struct {
 }
 
 func newDisk(w *World) *disk {
-	return &disk{w: w, faults: w.opts.Disk, root: newDirectory(0o755), locks: map[*inode]bool{}}
+	return &disk{w: w, faults: w.opts.Disk, root: newDirectory(0o755), locks: map[*inode]bool{}, maxNameBytes: linuxNameBytes}
 }
 
 func newDirectory(perm fs.FileMode) *inode {
@@ -119,10 +120,16 @@ func (n *dirUpdate) persist() {
 
 // lookup resolves a path. Relative paths start at the root.
 func (d *disk) lookup(name string) (*inode, error) {
+	if len(name) > linuxPathBytes {
+		return nil, syscall.ENAMETOOLONG
+	}
 	in := d.root
 	for part := range pathElements(name) {
 		if !in.dir {
 			return nil, syscall.ENOTDIR
+		}
+		if len(part) > d.maxNameBytes {
+			return nil, syscall.ENAMETOOLONG
 		}
 		next := in.entries[d.storedName(in, part)]
 		if next == nil {
@@ -140,11 +147,20 @@ func (d *disk) parent(name string) (dir *inode, base string, err error) {
 	if dir, err = d.lookup(filepath.Dir(name)); err == nil && !dir.dir {
 		err = syscall.ENOTDIR
 	}
+	if err == nil && (len(base) > d.maxNameBytes || len(name) > linuxPathBytes) {
+		err = syscall.ENAMETOOLONG
+	}
 	if err == nil {
 		base = d.storedName(dir, base)
 	}
 	return dir, base, err
 }
+
+// The longest file name and the longest path that Linux takes.
+const linuxNameBytes, linuxPathBytes = 255, 4095
+
+// SetMaxNameBytes makes the disk refuse longer file names than n, instead of those that Linux refuses.
+func (d Disk) SetMaxNameBytes(n int) { d.m.disk.maxNameBytes = n }
 
 // IgnoreCase makes the disk keep the spelling of a name but find it by any other, as a Mac's does.
 func (d Disk) IgnoreCase() { d.m.disk.ignoresCase = true }
@@ -464,6 +480,8 @@ func (f fileSystem) Usage(dir string) (total, usable int64, err error) {
 }
 
 func (f fileSystem) IsNoSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) }
+
+func (f fileSystem) IsNameTooLong(err error) bool { return errors.Is(err, syscall.ENAMETOOLONG) }
 
 func (f fileSystem) FileLimit() int { return math.MaxInt32 }
 

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -36,14 +37,16 @@ func (w *World) Bucket() *Bucket {
 	return w.bucket
 }
 
-// OpenObjectStore connects to the world's bucket and ignores the options.
-func (n *Node) OpenObjectStore(env.ObjectStoreOptions) (env.ObjectStore, error) {
-	return bucketClient{n, n.w.Bucket()}, nil
+// OpenObjectStore connects to the world's bucket. If the options name a directory, it refuses the keys that Linux
+// would refuse as paths. It ignores all other options.
+func (n *Node) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
+	return bucketClient{n: n, b: n.w.Bucket(), isDirectory: o.Dir != ""}, nil
 }
 
 type bucketClient struct {
-	n *Node
-	b *Bucket
+	n           *Node
+	b           *Bucket
+	isDirectory bool
 }
 
 var errRequestFailed = errors.New("simulated failure of the object store")
@@ -72,9 +75,19 @@ func (c bucketClient) request(name string, effect func(failed bool) error, done 
 	})
 }
 
+func (c bucketClient) checkKey(key string) error {
+	for name := range strings.SplitSeq(key, "/") {
+		if c.isDirectory && len(name) > linuxNameBytes {
+			return pathError("open", key, syscall.ENAMETOOLONG)
+		}
+	}
+	return nil
+}
+
 func (c bucketClient) Put(key string, body *io.SectionReader, done func(error)) {
 	data := make([]byte, body.Size())
 	_, err := io.ReadFull(body, data)
+	err = cmp.Or(err, c.checkKey(key))
 	c.request("object put", func(failed bool) error {
 		if err != nil {
 			return err

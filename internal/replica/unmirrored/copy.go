@@ -49,7 +49,7 @@ type Copy struct {
 func (c *Copy) Run() (dir string, err error) {
 	fsys, parent, name := c.Env.FS(), filepath.Dir(c.Log.Dir()), c.Log.TopicPartition()
 	name.Topic = prefix + name.Topic
-	dir = filepath.Join(parent, layout.SetAsideDir(name, uuid.Draw(c.Env.Rand().Read)))
+	dir = filepath.Join(parent, layout.MarkedDir(name, uuid.Draw(c.Env.Rand().Read), layout.StrayDirSuffix))
 	if err := fsys.Mkdir(dir, 0o755); err != nil {
 		return "", err
 	}

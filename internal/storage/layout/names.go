@@ -65,8 +65,8 @@ const (
 	StrayDirSuffix  = "-stray"
 )
 
-// maxNameLength is the longest file name that common file systems accept.
-const maxNameLength = 255
+// MaxNameLength is the longest file name that common file systems accept.
+const MaxNameLength = 255
 
 // OffsetName returns the name of a segment's or a snapshot's file.
 func OffsetName(offset int64, suffix string) string { return fmt.Sprintf("%020d%s", offset, suffix) }
@@ -108,24 +108,15 @@ func ParseLogDir(name string) (tp TopicPartition, future, ok bool) {
 }
 
 // MarkedDir returns the directory name for a deleted, stray or future log, such as
-// "orders-0.<id>-delete". The id makes the name unique. For a deleted log, a long topic name is
-// shortened so that the result fits into maxNameLength.
+// "orders-0.<id>-delete". The id makes the name unique. A long topic name is shortened so that
+// the result fits into MaxNameLength, except for a future log, which is loaded by its name.
 func MarkedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 	tail := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
 	topic := tp.Topic
-	if suffix == DeleteDirSuffix && len(topic)+len(tail) > maxNameLength {
-		topic = topic[:maxNameLength-len(tail)]
+	if suffix != FutureDirSuffix && len(topic)+len(tail) > MaxNameLength {
+		topic = topic[:MaxNameLength-len(tail)]
 	}
 	return topic + tail
-}
-
-// SetAsideDir returns the directory name for a log that is kept while its partition is copied again.
-// It is the name of a stray log, with the topic id as its id and the topic name shortened to fit.
-func SetAsideDir(tp TopicPartition, topicID uuid.UUID) string {
-	if excess := len(MarkedDir(tp, topicID, StrayDirSuffix)) - maxNameLength; excess > 0 {
-		tp.Topic = tp.Topic[:len(tp.Topic)-excess]
-	}
-	return MarkedDir(tp, topicID, StrayDirSuffix)
 }
 
 // TopicOfDirectory returns the topic whose log or future log has the given directory name.

@@ -194,8 +194,14 @@ func (m *Manager) failureCallback(d *directory) func(error) {
 	return func(err error) { m.fail(d, err) }
 }
 
-// fail takes a directory offline asynchronously, so the caller may hold any lock.
+// fail takes a directory offline asynchronously, so the caller may hold any lock. A name that the file system
+// refuses says nothing about the disk, so that error fails only the caller's log.
 func (m *Manager) fail(d *directory, err error) {
+	if m.fsys.IsNameTooLong(err) {
+		m.env.Logger().Error("File system refuses the name of a log as too long; use a shorter topic name, "+
+			"and if the topic is deleted, remove its directory by hand", "dir", d.Path, "error", err)
+		return
+	}
 	m.queue.Post("directory offline", func() { m.takeOffline(d, err) })
 }
 

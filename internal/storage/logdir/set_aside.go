@@ -97,7 +97,7 @@ func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 	if m.HasSetAside(topicID, tp.Partition) {
 		return m.retire(e, layout.DeleteDirSuffix, reason)
 	}
-	path := filepath.Join(e.dir.Path, layout.SetAsideDir(tp, topicID))
+	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, topicID, layout.StrayDirSuffix))
 	if err := e.log.Close(); err != nil {
 		return err
 	}
@@ -160,9 +160,6 @@ func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, 
 		_ = old.log.CloseFiles() // it has only been read
 	}
 	name := layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix)
-	if suffix == layout.StrayDirSuffix {
-		name = layout.SetAsideDir(tp, uuid.Draw(m.env.Rand().Read)) // shortens a long name
-	}
 	path := filepath.Join(old.dir.Path, name)
 	if err := errors.Join(m.fsys.Rename(old.path, path), m.fsys.SyncDir(old.dir.Path)); err != nil {
 		m.fail(old.dir, err)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -14,6 +15,8 @@ import (
 type Aiven struct {
 	KeyPrefix  string
 	ChunkBytes int64 // the unit in which the plugin would read the records
+	// IsInDirectory is set if the objects are files, whose names have a limit that keys in a bucket do not have.
+	IsInDirectory bool
 }
 
 const (
@@ -80,6 +83,10 @@ func metadataOf(s *catalog.Segment) manifestMetadata {
 
 // Prefix implements Layout.
 func (a Aiven) Prefix(p catalog.PartitionID) string {
+	if a.IsInDirectory {
+		parent, name := path.Split(a.KeyPrefix + p.Topic)
+		return fmt.Sprintf("%s%s/%d/", parent, fitName(name, "-"+p.TopicID.String()), p.Partition)
+	}
 	return fmt.Sprintf("%s%s-%s/%d/", a.KeyPrefix, p.Topic, p.TopicID, p.Partition)
 }
 

@@ -23,7 +23,7 @@ func TestAivenObjects(t *testing.T) {
 			`"topicPartition":{"topic":"t","partition":3}},"id":"AgAAAAAAAAAAAAAAAAAAAA"},"startOffset":10,"endOffset":19,` +
 			`"maxTimestampMs":0,"brokerId":0,"eventTimestampMs":0,"segmentLeaderEpochs":{"5":10}}}`
 	)
-	layout, s := Aiven{"p/", 4}, catalog.Segment{
+	layout, s := Aiven{KeyPrefix: "p/", ChunkBytes: 4}, catalog.Segment{
 		PartitionID: &catalog.PartitionID{Topic: "t", TopicID: uuid.UUID{1}, Partition: 3}, ID: uuid.UUID{2},
 		Base: 10, Next: 20, Size: 7, TxnIndexEmpty: true,
 	}.WithEpochs(checkpoint.EpochStart{Epoch: 5, Start: 10})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
@@ -77,6 +78,12 @@ func key(l Layout, s *catalog.Segment, suffix string) string {
 	return fmt.Sprintf("%s%020d-%s%s", l.Prefix(*s.PartitionID), s.Base, s.ID, suffix)
 }
 
+// fitName returns head+tail as the name of a directory, and shortens head if a file system would refuse that. The
+// topic id in tail keeps the name unique.
+func fitName(head, tail string) string {
+	return head[:min(len(head), layout.MaxNameLength-len(tail))] + tail
+}
+
 const recordsSuffix = ".log"
 
 // Local is the layout of Kafka's LocalTieredStorage: one object per file.
@@ -86,7 +93,7 @@ var localSuffixes = [indexCount]string{".index", ".timeindex", ".snapshot", ".le
 
 // Prefix implements Layout.
 func (Local) Prefix(p catalog.PartitionID) string {
-	return fmt.Sprintf("kafka-tiered-storage/%s-%d-%s/", p.Topic, p.Partition, p.TopicID)
+	return "kafka-tiered-storage/" + fitName(p.Topic, fmt.Sprintf("-%d-%s", p.Partition, p.TopicID)) + "/"
 }
 
 // Keys implements Layout.
