@@ -27,6 +27,7 @@ type diagnostics struct {
 	loggedDuplicateID   bool
 	loggedSecondLeader  bool
 	loggedEarlierQuorum bool
+	loggedIgnoredLeader bool
 
 	lastErrors   map[string]error // by address
 	failingSince time.Duration    // time of the first failure, on the monotonic clock
@@ -150,4 +151,16 @@ func (q *Quorum) reportInconsistentLeader(leaderID, epoch int32) {
 		q.logger.Error("Another node reports a different quorum leader; check that all controllers have the same voters",
 			"reportedLeader", leaderID, "reportedEpoch", epoch, "leader", q.election.LeaderID, "epoch", q.election.Epoch)
 	}
+}
+
+// reportSecondLeader logs that the node ignores a Fetch response. Two leaders of one epoch belong to two
+// quorums, whose logs have the same epochs and offsets, but other records.
+func (q *Quorum) reportSecondLeader(from destination, leaderID int32) {
+	if q.diagnostics.loggedIgnoredLeader {
+		return
+	}
+	q.diagnostics.loggedIgnoredLeader = true
+	q.logger.Error("Ignoring the records of a second leader of this epoch, because it leads another quorum with the same cluster id; "+
+		"if that quorum is the one to keep, stop all nodes outside it, and only then give them new directories",
+		"otherLeader", leaderID, "address", from.address, "leader", q.election.LeaderID, "epoch", q.election.Epoch)
 }

@@ -233,6 +233,9 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 			return
 		}
 		switch f, ok := q.state.(*followerState); {
+		case ok && p.ErrorCode == 0 && !q.isConsistentLeader(p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch):
+			q.reportSecondLeader(ev.to, p.CurrentLeader.LeaderId)
+			err = errors.New("it is a second leader of this epoch")
 		case ok && !ignoreBody && p.ErrorCode == 0:
 			if err = q.applyFetchResponse(f, ev.logEnd, p); err == nil {
 				if leaderSearch != nil {

@@ -65,7 +65,8 @@ func (q *Quorum) admitSender(id int32, dir uuid.UUID) bool {
 	if !q.diagnostics.loggedEarlierQuorum {
 		q.diagnostics.loggedEarlierQuorum = true
 		q.logger.Error("Refusing nodes of an earlier quorum with the same cluster id; if that quorum has the cluster's topics "+
-			"and this one lacks them, stop this node, move the contents of its directories elsewhere, and format them with --no-initial-controllers",
+			"and this one lacks them, first stop this node and all that follow it. Then move the contents of their directories elsewhere, "+
+			"and format the empty directories with --no-initial-controllers",
 			"directoryId", q.cfg.DirectoryID, "expectedDirectoryId", dir)
 	}
 	return false
@@ -108,8 +109,8 @@ func (q *Quorum) secondQuorumPath() string { return filepath.Join(q.raftLog.Dir(
 func (q *Quorum) secondQuorumError() error {
 	return fmt.Errorf("this node has founded a second quorum of cluster %s, probably after losing its volume. To join the first, move "+
 		"the contents of its directories elsewhere, since they have the only copy of what clients have written here; then start it with "+
-		"controller.quorum.auto.join.enable=true while the other voters run, or format it with --no-initial-controllers. Only if the first "+
-		"quorum is shut down for good, remove %s to keep this one", q.cfg.ClusterID, q.secondQuorumPath())
+		"controller.quorum.auto.join.enable=true while the other voters run, or format it with --no-initial-controllers. "+
+		"A broker that has followed this node needs empty directories too. Only if the first quorum is shut down for good, remove %s to keep this one", q.cfg.ClusterID, q.secondQuorumPath())
 }
 
 // knownVoters returns what a Fetch tells a founder: the voters that have a directory id.
