@@ -1,10 +1,11 @@
-// Package clients runs clients of Java, librdkafka and sarama as processes, one step at a time.
+// Package clients runs clients of Java, librdkafka, franz-go and sarama as processes, one step at a time.
 //
 // A program's arguments are a server, a topic with one partition, and settings as KEY=VALUE. It has its
 // library's defaults otherwise. For each line of its input, it takes the step of that name, and then
 // prints "ok" or its error:
 //
-//	write     Java, librdkafka  writes a record with acks=all
+//	write     all               writes a record with acks=all; sarama repeats a write that has failed
+//	read      all               waits for a record, and takes all that have arrived; in a group, except for sarama
 //	pipeline  Java, librdkafka  writes a record, reads it in a group, and commits; Java uses a transaction
 //	start     sarama            a new client loads the metadata of all topics, and writes a record
 package clients
@@ -33,6 +34,7 @@ type Library string
 const (
 	Java       Library = "java"
 	Librdkafka Library = "librdkafka"
+	FranzGo    Library = "franz-go"
 	Sarama     Library = "sarama"
 )
 
@@ -73,6 +75,9 @@ func (p *Programs) build(library Library) ([]string, error) {
 	case Librdkafka:
 		build = []string{"python3", "-c", "import confluent_kafka"}
 		line = []string{"python3", dir + "/testdata/steps.py"}
+	case FranzGo:
+		build = []string{"go", "build", "-o", dir + "/steps", "./bench/clients/franzsteps"}
+		line = []string{dir + "/steps"}
 	case Sarama: // it is in another module, so that Ottla does not depend on it
 		build = []string{"go", "-C", "test/interop/clients", "build", "-o", dir + "/steps", "./steps"}
 		line = []string{dir + "/steps"}

@@ -1,9 +1,10 @@
-// Command failover measures for how long the producers of Java and librdkafka stop when their partition's
-// leader is killed or frozen. Three combined nodes have a topic with three replicas and a minimum of two.
-// Each producer writes one record after another with acks=all, and the figure is its longest write.
+// Command failover measures for how long the clients of Java, librdkafka, franz-go and sarama stop when their
+// partition's leader is killed or frozen. Three combined nodes have a topic with three replicas and a minimum of two.
+// Each producer writes one record after another with acks=all, and the figure is its longest write. A consumer's
+// figure is its longest wait for a record, while a further producer with short timeouts keeps writing.
 // If the leader was the active controller, a client also tries to create a topic, every 0.5 s at the latest.
 // Everything has its default settings, unless -quick gives it the timeouts of docs/guide/production.md.
-// The producers need Java, KAFKA_LIBS and Python's confluent-kafka, also with -only ottla.
+// The clients need Java, KAFKA_LIBS and Python's confluent-kafka, also with -only ottla.
 package main
 
 import (
@@ -24,16 +25,21 @@ import (
 	"github.com/ottla-io/ottla/bench/clients"
 )
 
+const quickFranzGo = "RequestTimeoutOverhead=1s,ProduceRequestTimeout=1s,FetchMaxWait=500ms,DialTimeout=1s,MetadataMinAge=500ms"
+
 var (
 	faults  = flag.String("faults", "kill,freeze,kill-controller,freeze-controller", "what hits the leader; in the last two, it is also the active controller")
 	rounds  = flag.Int("rounds", 3, "how often each fault is measured")
-	isQuick = flag.Bool("quick", false, "use the short timeouts of -nodes, -java and -librdkafka")
+	isQuick = flag.Bool("quick", false, "use the short timeouts of -nodes and of each library's flag")
+	isPlain = flag.Bool("default-clients", false, "with -quick, leave the clients their default timeouts")
 
 	quickNodes = flag.String("nodes", "broker.session.timeout.ms=1500,broker.heartbeat.interval.ms=300,"+
 		"controller.quorum.fetch.timeout.ms=1000,controller.quorum.election.timeout.ms=500", "the nodes' settings with -quick")
 	quickClients = map[clients.Library]*string{
 		clients.Java:       flag.String("java", "request.timeout.ms=2000,socket.connection.setup.timeout.ms=1000", "Java's settings with -quick"),
 		clients.Librdkafka: flag.String("librdkafka", "socket.timeout.ms=2000,socket.connection.setup.timeout.ms=1000", "librdkafka's settings with -quick"),
+		clients.FranzGo:    flag.String("franz-go", quickFranzGo, "franz-go's options with -quick"),
+		clients.Sarama:     flag.String("sarama", "Net.ReadTimeout=2s,Net.DialTimeout=1s", "sarama's settings with -quick"),
 	}
 )
 
@@ -79,18 +85,23 @@ func (r *run) failOver(fault, topic string) error {
 	if err != nil {
 		return err
 	}
+	stopFeeding, err := r.feed(ctx, topic)
+	if err != nil {
+		return err
+	}
+	defer stopFeeding()
 	var hasHit atomic.Bool
-	var writing errgroup.Group
-	libraries := []clients.Library{clients.Java, clients.Librdkafka}
-	longest := make([]time.Duration, len(libraries))
-	for i, library := range libraries {
-		producer, err := r.startProducer(ctx, library, topic)
+	var working errgroup.Group
+	all := roles()
+	longest := make([]time.Duration, len(all))
+	for i, role := range all {
+		client, err := r.start(ctx, role, topic, role.settings())
 		if err != nil {
 			return err
 		}
-		defer producer.Close()
-		writing.Go(func() (err error) {
-			longest[i], err = longestWrite(ctx, producer, &hasHit)
+		defer client.Close()
+		working.Go(func() (err error) {
+			longest[i], err = longestStep(ctx, client, role.step, &hasHit)
 			return err
 		})
 	}
@@ -105,11 +116,11 @@ func (r *run) failOver(fault, topic string) error {
 		}
 		r.out.Add(fault+": until a topic is created", "s", took.Seconds())
 	}
-	if err := errors.Join(errSignal, writing.Wait()); err != nil {
+	if err := errors.Join(errSignal, working.Wait()); err != nil {
 		return err
 	}
-	for i, library := range libraries {
-		r.out.Add(fmt.Sprintf("%s: longest write of %s", fault, library), "s", longest[i].Seconds())
+	for i, role := range all {
+		r.out.Add(fmt.Sprintf("%s: longest %s of %s", fault, role.step, role.library), "s", longest[i].Seconds())
 	}
 	if signal == syscall.SIGSTOP {
 		return leader.Signal(syscall.SIGCONT)
@@ -149,34 +160,65 @@ func (r *run) createTopic(ctx context.Context, name string, onController bool) (
 	})
 }
 
-// startProducer returns after the first write.
-func (r *run) startProducer(ctx context.Context, library clients.Library, topic string) (*clients.Client, error) {
-	var servers, settings []string
+// role is a library's producer or consumer.
+type role struct {
+	library clients.Library
+	step    string
+}
+
+func roles() (all []role) {
+	for _, library := range []clients.Library{clients.Java, clients.Librdkafka, clients.FranzGo, clients.Sarama} {
+		all = append(all, role{library, "write"}, role{library, "read"})
+	}
+	return all
+}
+
+func (r role) settings() []string {
+	if !*isQuick || *isPlain {
+		return nil
+	}
+	return strings.Split(*quickClients[r.library], ",")
+}
+
+// start returns after the client's first step.
+func (r *run) start(ctx context.Context, role role, topic string, settings []string) (*clients.Client, error) {
+	var servers []string
 	for _, b := range r.Brokers {
 		servers = append(servers, b.Addr)
 	}
-	if *isQuick {
-		settings = strings.Split(*quickClients[library], ",")
-	}
-	line, err := r.programs.Command(library, strings.Join(servers, ","), topic, settings...)
+	line, err := r.programs.Command(role.library, strings.Join(servers, ","), topic, settings...)
 	if err != nil {
 		return nil, err
 	}
-	producer, err := clients.Start(exec.CommandContext(ctx, line[0], line[1:]...))
+	client, err := clients.Start(exec.CommandContext(ctx, line[0], line[1:]...))
 	if err != nil {
 		return nil, err
 	}
-	return producer, producer.Do(ctx, "write")
+	return client, client.Do(ctx, role.step)
 }
 
-// longestWrite writes until several writes in a row have begun after the fault, and succeeded.
-func longestWrite(ctx context.Context, producer *clients.Client, hasHit *atomic.Bool) (longest time.Duration, _ error) {
+// feed keeps writing with short timeouts, so that no consumer waits for a slow producer.
+func (r *run) feed(ctx context.Context, topic string) (stop func(), _ error) {
+	producer, err := r.start(ctx, role{clients.FranzGo, "write"}, topic, strings.Split(quickFranzGo, ","))
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		for producer.Do(ctx, "write") == nil {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}()
+	return producer.Close, nil
+}
+
+// longestStep repeats a step until several in a row have begun after the fault, and succeeded.
+func longestStep(ctx context.Context, client *clients.Client, step string, hasHit *atomic.Bool) (longest time.Duration, _ error) {
 	for after := 0; after < 10; time.Sleep(10 * time.Millisecond) {
 		if hasHit.Load() {
 			after++
 		}
 		began := time.Now()
-		if err := producer.Do(ctx, "write"); err != nil {
+		if err := client.Do(ctx, step); err != nil {
 			return 0, err
 		}
 		longest = max(longest, time.Since(began))

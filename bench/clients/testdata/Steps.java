@@ -26,10 +26,10 @@ public class Steps {
         }
         for (Scanner steps = new Scanner(System.in); steps.hasNextLine(); ) {
             try {
-                if (steps.nextLine().equals("write")) {
-                    write();
-                } else {
-                    pipeline();
+                switch (steps.nextLine()) {
+                    case "write" -> write();
+                    case "read" -> read();
+                    default -> pipeline();
                 }
                 results.println("ok");
             } catch (Exception e) {
@@ -44,6 +44,17 @@ public class Steps {
             producer = new KafkaProducer<>(SETTINGS, new StringSerializer(), new StringSerializer());
         }
         producer.send(new ProducerRecord<>(topic, "value")).get();
+    }
+
+    static void read() {
+        if (consumer == null) {
+            SETTINGS.put("group.id", topic + "-java");
+            consumer = new KafkaConsumer<>(SETTINGS, new StringDeserializer(), new StringDeserializer());
+            consumer.subscribe(List.of(topic));
+        }
+        while (consumer.poll(Duration.ofSeconds(1)).isEmpty()) {
+            // The caller has the deadline.
+        }
     }
 
     static void pipeline() throws Exception {

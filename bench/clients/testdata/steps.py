@@ -25,6 +25,13 @@ def write() -> None:
         raise KafkaException(errors[0])
 
 
+def read() -> None:
+    while consumer().poll().error():
+        pass  # the library retries by itself
+    while consumer().poll(0):
+        pass
+
+
 def pipeline() -> None:
     write()
     record = consumer().poll()
@@ -35,7 +42,7 @@ def pipeline() -> None:
 
 for step in sys.stdin:
     try:
-        {"write": write, "pipeline": pipeline}[step.strip()]()
+        {"write": write, "read": read, "pipeline": pipeline}[step.strip()]()
         print("ok", flush=True)
     except KafkaException as failure:
         print(failure, flush=True)
