@@ -109,13 +109,27 @@ func (e *Ensemble) verify(clusterID string, nodeID int32) error {
 			continue
 		}
 		if before, ok := seen[d.ID]; ok {
-			return fmt.Errorf("%s and %s have the same directory id %s; if one is a copy of the other, remove it from log.dirs",
-				before, d.Path, d.ID)
+			return e.sameID(before, d)
 		}
 		seen[d.ID] = d.Path
 	}
 	e.ClusterID = clusterID
 	return nil
+}
+
+// sameID explains two directories with one id. One of them may have got its meta.properties along with the metadata log.
+func (e *Ensemble) sameID(first string, second *Dir) error {
+	problem := fmt.Sprintf("%s and %s have the same directory id %s", first, second.Path, second.ID)
+	if first != e.metadataDir && second.Path != e.metadataDir {
+		return fmt.Errorf("%s; if one is a copy of the other, remove the copy from log.dirs", problem)
+	}
+	other := first
+	if other == e.metadataDir {
+		other = second.Path
+	}
+	return fmt.Errorf("%s; if you have moved the metadata log to %s, delete the line directory.id from %s. "+
+		"If one directory is a copy of the other, take the copy out of the node's settings",
+		problem, e.metadataDir, filepath.Join(other, layout.MetaPropertiesFile))
 }
 
 // Verify reads meta.properties of all directories of a node, and compares them with one another and with its settings. A directory
@@ -137,8 +151,11 @@ func Inspect(fsys env.FS, cfg *config.Node) (*Ensemble, error) {
 	if err := e.verify("", cfg.NodeID); err != nil {
 		return nil, err
 	}
+	if err := e.refuseMisplacedLog(fsys); err != nil {
+		return nil, err
+	}
 	for _, d := range e.sorted() {
-		if err := e.usable(fsys, d); err != nil {
+		if err := e.usable(d); err != nil {
 			return nil, err
 		}
 	}
@@ -166,25 +183,38 @@ func (e *Ensemble) unreadable() error {
 }
 
 // usable says why a node cannot run with the directory.
-func (e *Ensemble) usable(fsys env.FS, d *Dir) error {
+func (e *Ensemble) usable(d *Dir) error {
 	switch {
 	case d.Err != nil && d.Path == e.metadataDir:
 		return fmt.Errorf("the node cannot start without its metadata directory %s: %w", d.Path, d.Err)
 	case d.Err != nil:
 		return nil
 	case !d.formatted:
-		return fmt.Errorf("directory %s has no meta.properties; format it with `ottla storage format --ignore-formatted`", d.Path)
+		return fmt.Errorf("directory %s has no meta.properties; if the node has used it before, check that its volume is mounted. "+
+			"Format only a new or replaced disk, with `ottla storage format --no-initial-controllers --ignore-formatted`", d.Path)
 	case d.props.NodeID == -1:
 		return fmt.Errorf("meta.properties in %s has no node id", d.Path)
 	case d.props.Version == 0 && d.props.ClusterID == "":
 		return fmt.Errorf("meta.properties in %s has no cluster id", d.Path)
 	}
-	if d.Path == e.metadataDir {
-		return nil
-	}
-	if log := raftlog.Dir(d.Path); exists(fsys, log) {
-		return fmt.Errorf("%s is a metadata log outside metadata.log.dir (%s); correct that setting or move the log",
-			log, e.metadataDir)
+	return nil
+}
+
+// ErrMisplacedLog says that a node's only metadata log is in one of its other directories.
+var ErrMisplacedLog = errors.New("a metadata log outside metadata.log.dir")
+
+// refuseMisplacedLog comes before the advice to format a new metadata.log.dir, with whose id the node would be no voter.
+func (e *Ensemble) refuseMisplacedLog(fsys env.FS) error {
+	for _, d := range e.sorted() {
+		log := raftlog.Dir(d.Path)
+		if !d.formatted || d.Path == e.metadataDir || !exists(fsys, log) {
+			continue
+		}
+		if hasOwn, _ := isUsedLog(fsys, raftlog.Dir(e.metadataDir)); hasOwn {
+			return fmt.Errorf("%s is a metadata log outside metadata.log.dir (%s), which has one too; "+
+				"keep the log with which the node has last run, and move the other out of the node's directories", log, e.metadataDir)
+		}
+		return fmt.Errorf("%s is %w (%s)", log, ErrMisplacedLog, e.metadataDir)
 	}
 	return nil
 }

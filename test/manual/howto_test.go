@@ -66,7 +66,7 @@ func walk(t *testing.T, secured bool) {
 		w.run(1, w.block("Procedures", i))
 	}
 	for id := range w.blocks {
-		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == "Create certificates" || id.heading == "Protect topics"
+		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == movingLog || id.heading == "Create certificates" || id.heading == "Protect topics"
 		if !w.used[id] && !hasOwnTest && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}

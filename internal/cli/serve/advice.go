@@ -15,7 +15,10 @@ import (
 	"github.com/ottla-io/ottla/internal/format"
 )
 
-const replacementGuide = command.ManualURL + "guide/operations.md#replace-a-broker-or-a-disk"
+const (
+	replacementGuide = command.ManualURL + "guide/operations.md#replace-a-broker-or-a-disk"
+	movingGuide      = command.ManualURL + "rare-operations.md#move-the-metadata-log"
+)
 
 // serverErrors names the program in front of every problem.
 func serverErrors(err error) error {
@@ -29,7 +32,7 @@ func advised(err error, cfg *config.Node, settings settings) error {
 		return serverErrors(err)
 	}
 	message := serverErrors(fmt.Errorf("%s. %s", strings.TrimSuffix(err.Error(), "."), advice))
-	if errors.Is(err, format.ErrNotFormatted) || errors.Is(err, format.ErrOtherCluster) || isFileError(err, syscall.EACCES) {
+	if errors.Is(err, format.ErrNotFormatted) || errors.Is(err, format.ErrOtherCluster) || errors.Is(err, format.ErrMisplacedLog) || isFileError(err, syscall.EACCES) {
 		return setupError{message}
 	}
 	return message
@@ -45,6 +48,8 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return formatAdvice(cfg, settings)
 	case errors.Is(err, format.ErrOtherCluster):
 		return "Remove the other cluster's directory from log.dirs"
+	case errors.Is(err, format.ErrMisplacedLog):
+		return "Format nothing. Correct that setting, or move the log along with its directory id: " + movingGuide
 	case errors.Is(err, env.ErrLocked):
 		return "Stop that process, or choose another directory in log.dirs"
 	case errors.Is(err, syscall.EADDRINUSE):

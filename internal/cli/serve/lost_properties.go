@@ -29,10 +29,15 @@ func lostProperties(fsys env.FS, cfg *config.Node) error {
 	}
 	clusterID, hint := "ID", " ID is the cluster.id in another node's meta.properties, or in this node's earlier log; "+
 		"a node that is the whole cluster can take one from ottla storage random-uuid."
-	candidates := slices.Clone(stored.Directories)
+	var candidates []uuid.UUID
+	if slices.Contains(cfg.LogDirs, cfg.MetadataLogDir) { // a broker registers only its log.dirs
+		candidates = slices.Clone(stored.Directories)
+	}
+	files := map[uuid.UUID]string{}
 	for _, dir := range cfg.LogDirs {
 		if other, err := checkpoint.ReadMetaProperties(fsys, dir); err == nil {
 			clusterID, hint = other.ClusterID, ""
+			files[other.DirectoryID] = filepath.Join(dir, layout.MetaPropertiesFile)
 			candidates = slices.DeleteFunc(candidates, func(id uuid.UUID) bool { return id == other.DirectoryID })
 		}
 	}
@@ -40,8 +45,11 @@ func lostProperties(fsys env.FS, cfg *config.Node) error {
 		candidates = []uuid.UUID{voter.Key.DirectoryID}
 	}
 	lines := fmt.Sprintf("version=1, node.id=%d, cluster.id=%s", cfg.NodeID, clusterID)
-	if len(candidates) == 1 {
+	if len(candidates) == 1 && !candidates[0].IsZero() {
 		lines += ", directory.id=" + candidates[0].String()
+		if former := files[candidates[0]]; former != "" {
+			hint = fmt.Sprintf(" That id has moved here with the log, so delete the line directory.id from %s.", former)
+		}
 	}
 	return fmt.Errorf("%s is missing, but its directory has a cluster's metadata, so do not format it. "+
 		"If the directory is this node's own, and no copy or older backup, write the file again with these lines: %s.%s "+
