@@ -26,12 +26,15 @@ func typed(t *testing.T, line string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
+// diskNote matches what health says if the machine that runs the tests is short of space.
+var diskNote = regexp.MustCompile(`\nNOTE: Broker \d+ has a disk with less than.*\n(  .*\n)+`)
+
 // awaitResult repeats a command until it exits with a code, and its output matches a pattern in which . also matches a line break.
 func awaitResult(t *testing.T, line string, wantCode int, pattern string) (output string) {
 	t.Helper()
 	poll.UntilSuccess(t, time.Minute, line, func() error {
 		code, out, errs := typed(t, "ottla "+line)
-		output = out + errs
+		output = diskNote.ReplaceAllString(out, "") + errs
 		if code != wantCode || !regexp.MustCompile("(?s)"+pattern).MatchString(output) {
 			return fmt.Errorf("want exit code %d and %s, got %d and:\n%s", wantCode, pattern, code, output)
 		}

@@ -71,15 +71,18 @@ type Case struct {
 var setUpErrors = []Reason{"INCONSISTENT_CLUSTER_ID", "DUPLICATE_BROKER_REGISTRATION", "INVALID_REGISTRATION", "UNSUPPORTED_VERSION", "CLUSTER_AUTHORIZATION_FAILED"}
 
 // IsOwnTraffic reports whether a failure is a normal part of what Ottla's nodes and tools do. Nodes probe and retry, and
-// the tools try their login on the controllers, and look for topics that may not exist.
+// the tools try their login on the controllers, and look for topics and mirrors that may not exist. A mirror or a backup
+// finds a log's start by an offset that is out of range, and reports by itself if it has missed records.
 func (c Case) IsOwnTraffic() bool {
 	switch {
 	case c.Client == ExplainClientID, strings.HasPrefix(c.Client, "ottla-inspect-"):
 		return true
 	case c.Client == "ottla" && c.Reason == "ILLEGAL_SASL_STATE":
 		return true
-	case slices.Contains([]string{"ottla", "ottla-restore", "ottla-cluster"}, c.Client) && c.Reason == MissingTopic:
-		return true
+	case c.Reason == MissingTopic, c.Reason == "RESOURCE_NOT_FOUND":
+		return c.IsFromNode || slices.Contains([]string{"ottla", "ottla-restore", "ottla-cluster"}, c.Client)
+	case c.Reason == "OFFSET_OUT_OF_RANGE":
+		return c.IsFromNode || c.Client == "ottla-backup" || strings.HasPrefix(c.Client, "ottla-mirror-")
 	}
 	return c.IsFromNode && !slices.Contains(setUpErrors, c.Reason)
 }
@@ -137,10 +140,12 @@ const (
 )
 
 // isReported reports whether the row shows more than what a healthy cluster has too. A summary of routine failures never
-// does, because it adds up the single failures of many clients.
+// does, because it adds up the single failures of many clients. A node backs off further than routineGap, and its rows
+// have only the errors of its set-up, which no election causes.
 func (r *Refusal) isReported() bool {
 	run := r.Last.Sub(r.First)
-	return !r.IsRoutine || (!r.IsSummary && run >= routineFor && r.Occasions >= int64(run/routineGap))
+	isDense := r.IsFromNode || r.Occasions >= int64(run/routineGap)
+	return !r.IsRoutine || (!r.IsSummary && run >= routineFor && isDense)
 }
 
 func (r *Refusal) hasExpired(now time.Time) bool {

@@ -126,6 +126,31 @@ func BenchmarkRefusalsOfManyClients(b *testing.B) {
 	}
 }
 
+func TestANodeThatBacksOffIsReportedAfterHalfAMinute(t *testing.T) {
+	s, now := setAt()
+	for elapsed := time.Duration(0); elapsed < time.Minute; elapsed += 9 * time.Second {
+		s.Refuse(Refusal{Case: Case{Reason: "DUPLICATE_BROKER_REGISTRATION", IsFromNode: true, IsRoutine: true}})
+		if isReported := s.Refusals() != nil; isReported != (elapsed >= 30*time.Second) {
+			t.Errorf("after %v: reported: %v", elapsed, isReported)
+		}
+		*now = now.Add(9 * time.Second)
+	}
+}
+
+func TestTheProbesOfOttlasToolsAreNoRefusals(t *testing.T) {
+	for c, want := range map[Case]bool{
+		{Client: "ottla-backup", Reason: "OFFSET_OUT_OF_RANGE"}:        true,
+		{Client: "ottla-mirror-main", Reason: "OFFSET_OUT_OF_RANGE"}:   true,
+		{Client: "ottla", Reason: "RESOURCE_NOT_FOUND"}:                true,
+		{Client: "ottla-backup", Reason: "TOPIC_AUTHORIZATION_FAILED"}: false,
+		{Client: "billing", Reason: "OFFSET_OUT_OF_RANGE"}:             false,
+	} {
+		if c.IsOwnTraffic() != want {
+			t.Errorf("%s of %s: own traffic: %v", c.Reason, c.Client, !want)
+		}
+	}
+}
+
 func TestTheRoutineFailuresOfAFleetDoNotAddUp(t *testing.T) {
 	s, now := setAt()
 	for i := range 600 {

@@ -31,6 +31,7 @@ func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRe
 			resp := protocol.NewBrokerRegistrationResponse()
 			if err != nil {
 				resp.ErrorCode, _ = operation.CodeAndMessage(err)
+				ctx.Explain(err) // the response has no message
 				if r.cleanup != nil {
 					c.repairLeaders() // the removal of the previous incarnation from its ISRs may have stopped halfway
 				}

@@ -33,7 +33,7 @@ func (m *Manager) schedule(delay time.Duration) {
 
 // retry schedules the next request after a failure, with exponential backoff.
 func (m *Manager) retry() {
-	delay := m.sessionTimeout
+	delay := min(m.sessionTimeout, maxBackoff)
 	if m.consecutiveFailures < 16 { // a larger shift could overflow
 		delay = min(delay, minBackoff<<m.consecutiveFailures)
 	}

@@ -58,6 +58,9 @@ const (
 	firstShutdownDelay = 50 * time.Millisecond
 	// minBackoff is the pause after the first failed request. It doubles with each further failure.
 	minBackoff = 100 * time.Millisecond
+	// maxBackoff bounds that pause, whatever the session timeout. After a pause of condition.RetryPause,
+	// the controller would forget that it keeps refusing this broker.
+	maxBackoff = 9 * time.Second
 	// maxResumeBackoff bounds that pause for the registration of a broker with complete logs. The
 	// controller may be postponing it, and partitions wait for this broker meanwhile.
 	maxResumeBackoff = 800 * time.Millisecond

@@ -30,7 +30,7 @@ type Target struct {
 	Timeout time.Duration
 	// IsBrief gives a node that has not sent a byte only a third of that wait, once another node has responded.
 	IsBrief bool
-	// WithApplications also looks at the groups and at the other listeners.
+	// WithApplications also looks at the groups, the other listeners and the disk space.
 	WithApplications bool
 }
 
@@ -71,6 +71,7 @@ type visit struct {
 	registered   []kmsg.DescribeClusterResponseBroker // as DescribeCluster has listed them
 	quorum       *kmsg.DescribeQuorumResponse         // from the active controller
 	quorumErr    error
+	volumesErr   error
 	view         *condition.Identity // of a controller
 }
 
@@ -110,6 +111,7 @@ func Take(ctx context.Context, streams *command.Streams, t Target) (*Survey, err
 	s.noteGaps(source)
 	s.noteNewBrokers()
 	s.noteListenerGaps()
+	s.noteVolumeGaps()
 	if t.WithApplications {
 		s.noteApplicationGaps()
 	}
@@ -140,6 +142,7 @@ func (s *Survey) start(ctx context.Context, address string, isController bool) {
 		if v.IsController {
 			s.askController(ctx, v)
 		} else {
+			s.describeVolumes(ctx, v)
 			s.describeQuorum(ctx, v)
 		}
 	})

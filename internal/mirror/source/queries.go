@@ -166,12 +166,13 @@ func (c *Cluster) Settings(m *Metadata, topics, keys []string, done func(map[str
 }
 
 // CheckRead fails unless the mirror may read the topics. It reads no record: a broker authorizes a fetch
-// before it looks at leadership and offset.
+// before it looks at leadership and offset. The leader epoch gets an error that is routine, so that the
+// broker does not count the check as a consumer whose offset is out of range.
 func (c *Cluster) CheckRead(m *Metadata, topics []string, done func(error)) {
 	req := protocol.NewFetchRequest()
 	for _, name := range topics {
 		p := protocol.NewFetchRequestFetchPartition()
-		p.FetchOffset = math.MaxInt64
+		p.FetchOffset, p.CurrentLeaderEpoch = math.MaxInt64, math.MaxInt32
 		req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{Topic: name, Partitions: []protocol.FetchRequestFetchPartition{p}})
 	}
 	ask(c, m.Addresses()[0], req, 12, func(resp *protocol.FetchResponse, err error) {

@@ -25,6 +25,7 @@ const (
 	atTopic
 	atTopicSettings
 	atGroup
+	atGroups
 	atTransactions
 	atQuotas
 	atEndpoints
@@ -111,7 +112,7 @@ var advices = map[condition.Reason]advice{
 	"INVALID_SESSION_TIMEOUT":     {remedy: "set the consumer's session.timeout.ms between the brokers' group.min.session.timeout.ms and group.max.session.timeout.ms"},
 	"INCONSISTENT_GROUP_PROTOCOL": {remedy: "give all members a common partition.assignment.strategy, and other kinds of clients their own group.id", look: atGroup},
 	"GROUP_MAX_SIZE_REACHED":      {remedy: "run fewer members, or raise the brokers' group.max.size, or group.consumer.max.size for the consumer protocol", look: atGroup},
-	"GROUP_ID_NOT_FOUND":          {remedy: "the id belongs to a group of another type, or to none; use that group's protocol, or another group.id", look: atGroup},
+	"GROUP_ID_NOT_FOUND":          {remedy: "no group has that id, or the group is of another type than the request needs; correct the id or the client's group.protocol", look: atGroups},
 	"UNSUPPORTED_ASSIGNOR":        {remedy: "name an assignor of the brokers in the consumer's group.remote.assignor"},
 	"INVALID_REGULAR_EXPRESSION":  {remedy: "change the pattern as the node's reason describes"},
 	"FENCED_INSTANCE_ID":          {remedy: "give each running member its own group.instance.id", look: atGroup},
@@ -127,7 +128,8 @@ var advices = map[condition.Reason]advice{
 
 // nodeRemedies has the reasons for which a node is refused by a mistake in its own set-up.
 var nodeRemedies = map[condition.Reason]string{
-	"INCONSISTENT_CLUSTER_ID":       "that node was formatted for another cluster; correct its controllers' addresses, or give it a new directory with this cluster's id",
+	"INCONSISTENT_CLUSTER_ID": "that node was formatted for another cluster; correct its controllers' addresses, or set its directories aside, " +
+		"and format new ones with this cluster's id and --no-initial-controllers",
 	"DUPLICATE_BROKER_REGISTRATION": "two running brokers have the same node.id; stop the one that should not run, or give it its own id and directory",
 	"UNSUPPORTED_VERSION":           "that node's release lacks a feature level of this cluster; upgrade the node",
 }
@@ -137,6 +139,10 @@ func adviceFor(r condition.Refusal) advice {
 	switch {
 	case r.Reason == "INVALID_PRODUCER_EPOCH" && r.TransactionalID == "":
 		a = advice{remedy: "a producer starts a new epoch when it gives up records that timed out; look for what delays its writes"}
+	case r.Reason == "GROUP_ID_NOT_FOUND" && strings.Contains(r.Request, "Delete"):
+		a.remedy = "nothing was deleted; check the id, unless the group is meant to be gone"
+	case r.Reason == "OFFSET_OUT_OF_RANGE" && r.Request == "DeleteRecords":
+		a = advice{remedy: "nothing was deleted in that partition; name an offset up to its high watermark, or -1 for all records"}
 	case r.Reason == "UNKNOWN_SERVER_ERROR" && r.Group != "" && strings.Contains(r.Detail, "MESSAGE_TOO_LARGE"):
 		a.remedy = "raise max.message.bytes of the topic __consumer_offsets with ottla configs --alter, or make the group's subscriptions and assignment smaller"
 	}
@@ -157,6 +163,8 @@ func (a advice) next(r condition.Refusal) []string {
 		return []string{"configs", "--describe", "--all", "--topic", r.Topic}
 	case a.look == atGroup:
 		return explainGroup(r.Group)
+	case a.look == atGroups:
+		return []string{"groups", "--list"}
 	case a.look == atTransactions:
 		return []string{"transactions", "list"}
 	case a.look == atQuotas:

@@ -27,7 +27,7 @@ func severityOf(d condition.Description) Severity {
 	}
 }
 
-// conditionFindings returns one finding for each node and kind of condition.
+// conditionFindings returns one finding for each node and kind of condition, and those about disk space.
 func (o *Observation) conditionFindings() (all []Finding) {
 	reports := o.Reports()
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
@@ -39,7 +39,7 @@ func (o *Observation) conditionFindings() (all []Finding) {
 			all = append(all, o.conditionFinding(id, byKind[kind], reports[id].Omitted[kind]))
 		}
 	}
-	return all
+	return append(all, o.diskFindings()...)
 }
 
 func (o *Observation) conditionFinding(node int32, conditions []condition.Condition, omitted int) Finding {

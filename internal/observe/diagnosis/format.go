@@ -13,12 +13,15 @@ import (
 
 // formatAgain returns the advice to format nodes again. While a quorum works, the advice never has --initial-controllers:
 // that flag would give an empty voter its old directory id, and the quorum could then lose committed metadata.
+// All wrong nodes stop first, because a new node follows the first leader that it finds, which could be a wrong one.
 func (o *Observation) formatAgain() string {
 	if o.Quorum != nil && o.Quorum.Leader != NoNode {
-		return "change nothing on the nodes that hold your data. For each node that was formatted wrongly: set its directory aside, and format a new one " +
-			"with the id of the cluster that stays. A controller of a dynamic quorum needs --no-initial-controllers, and then ottla metadata-quorum add-controller"
+		return "change nothing on the nodes of the quorum that stays; ottla metadata-quorum describe --status at its leader lists them. " +
+			"First stop all other nodes, brokers too. Only then set their directories aside, and format new ones with the id of the cluster that stays. " +
+			"A controller of a dynamic quorum needs --no-initial-controllers. Start it, remove its old voter if the quorum lists one, " +
+			"and run ottla metadata-quorum add-controller"
 	}
-	return "if the cluster has never served clients, start over on new, empty directories: run ottla storage format on each node " +
+	return "if the cluster has never served clients, first stop all nodes. Then start over on new, empty directories: run ottla storage format on each node " +
 		"with one --cluster-id and, for a dynamic quorum, the same --initial-controllers"
 }
 

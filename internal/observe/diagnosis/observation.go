@@ -43,6 +43,7 @@ type Node struct {
 	Failure      *Failure
 	ClusterID    string
 	Report       *condition.Report
+	Volumes      []Volume // of a broker's log directories
 	// QuorumError says why a broker got no description of the quorum from an active controller.
 	QuorumError string
 }

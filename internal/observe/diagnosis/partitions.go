@@ -77,7 +77,7 @@ func (o *Observation) describe(f *Finding, why cause) {
 		o.describeBehind(f, why.broker)
 	case reassignmentStuck:
 		f.Title = fmt.Sprintf("Reassignments wait for broker %d, which is down", why.broker)
-		f.Remedies = []string{"start the broker, or cancel the reassignments"}
+		f.Remedies = []string{"bring the broker back, or cancel the reassignments"}
 		f.Next = listMoves
 	case noLeader:
 		f.Title = "Partitions have no leader, although their brokers run"
@@ -117,12 +117,13 @@ func (o *Observation) describeDown(f *Finding, broker int32) {
 	state, reason, cure := ledger.Condition(broker)
 	f.Title = fmt.Sprintf("Broker %d %s", broker, state)
 	for _, n := range o.Nodes {
+		isNamed := n.ID == broker && !n.IsController
 		switch {
-		case n.ID != broker || n.IsController || n.Address == "":
-		case n.Failure != nil:
+		case isNamed && n.Failure != nil && n.Address != "":
 			f.Evidence = append(f.Evidence, fmt.Sprintf("its address %s %s", n.Address, n.Failure))
-		case n.Self() != nil && n.Self().NodeID == broker:
-			reason = "it runs and responds at " + n.Address + ", but the active controller has not unfenced it"
+		case n.IsController:
+		case n.Self() != nil && n.Self().NodeID == broker, isNamed && n.Report != nil && n.Address == "": // the console has no addresses
+			reason = "it runs and responds" + labelled(" at ", n.Address) + ", but the active controller has not unfenced it"
 			cure = "check its network to the controllers; its log says why its heartbeats fail; " +
 				"if none fails, set its broker.heartbeat.interval.ms well below the controllers' broker.session.timeout.ms"
 		}

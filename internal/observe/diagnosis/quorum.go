@@ -31,12 +31,13 @@ func (o *Observation) quorumFindings() (all []Finding) {
 		if v.IsSilent {
 			f.Severity = Degraded
 			f.Title = fmt.Sprintf("Controller %d is silent", v.ID)
+			f.Remedies = []string{"if it is down, start it with its disk; if it runs, its log says whom it cannot reach"}
 			if o.Reports()[v.ID] != nil {
 				f.Title = fmt.Sprintf("Controller %d runs, but does not fetch from the leader", v.ID)
+				f.Remedies = []string{"check its network to the other controllers; its log says whom it cannot reach"}
 			}
 			f.Evidence = append(f.Evidence, o.failedConnections(v.ID)...)
 			f.Evidence = append(f.Evidence, fmt.Sprintf("%d of %d voters are left, and the quorum needs %d", q.Responding(), len(q.Voters), q.Majority()))
-			f.Remedies = []string{"start it with its disk; if it runs, its log says whom it cannot reach"}
 		}
 		if v.IsSilent && q.Responding() < q.Majority() { // the leader has lost its majority, and has not resigned yet
 			f.Severity = Outage

@@ -135,7 +135,7 @@ func (l *Ledger) condition(id int32) condition {
 		c.cure = fmt.Sprintf("wait for broker %d; its log shows its progress. If it is not running, start it", id)
 	default:
 		c.state, c.reason = "is fenced", "it was stopped, has crashed, is frozen, or cannot reach the active controller"
-		c.cure = start + "; if it is running, its log says why its heartbeats fail"
+		c.cure = fmt.Sprintf("if broker %d is down, start it; if it runs, its log says why its heartbeats fail", id)
 	}
 	return c
 }

@@ -91,7 +91,7 @@ func (c Cure) String() string {
 // The cures that name no partition.
 var (
 	AddressCure = Cure{Text: "give each broker its own address in advertised.listeners, and restart it"}
-	NewDiskCure = Cure{Text: "or replace the disk, run ottla storage format --ignore-formatted, and restart the broker",
+	NewDiskCure = Cure{Text: "or replace the disk, run ottla storage format with the node's file, the cluster's id, --no-initial-controllers and --ignore-formatted, and restart the broker",
 		Loss: "the records that only the old disk has, so do it only while none of its partitions is offline"}
 	PreferredCure = Cure{Step: ElectPreferred,
 		Text: "wait for leader.imbalance.check.interval.seconds, or run ottla leader-election --election-type preferred --all-topic-partitions"}
