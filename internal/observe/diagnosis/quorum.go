@@ -34,7 +34,7 @@ func (o *Observation) quorumFindings() (all []Finding) {
 			f.Remedies = []string{"if it is down, start it with its disk; if it runs, its log says whom it cannot reach"}
 			if o.Reports()[v.ID] != nil {
 				f.Title = fmt.Sprintf("Controller %d runs, but does not fetch from the leader", v.ID)
-				f.Remedies = []string{"check its network to the other controllers; its log says whom it cannot reach"}
+				f.Remedies = []string{"if it has a new metadata directory, replace the voter; otherwise its log says whom it cannot reach"}
 			}
 			f.Evidence = append(f.Evidence, o.failedConnections(v.ID)...)
 			f.Evidence = append(f.Evidence, fmt.Sprintf("%d of %d voters are left, and the quorum needs %d", q.Responding(), len(q.Voters), q.Majority()))
