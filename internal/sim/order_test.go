@@ -42,7 +42,7 @@ func TestOrderSeeds(t *testing.T) {
 	}
 }
 
-var orderCounters = []string{"judged read", "judged commit", "judged transaction", "judged change", "failover"}
+var orderCounters = []string{"judged read", "judged session", "judged commit", "judged transaction", "judged change", "failover"}
 
 // orderRun is a cluster whose clients all talk to broker 1, which leads and coordinates everything unless it is cut off.
 type orderRun struct{ *tableRun }
@@ -77,7 +77,7 @@ func newOrderRun(t *testing.T, seed uint64) *orderRun {
 func (r *orderRun) play() {
 	patient, impatient := &listAppender{key: "leader.replication.throttled.replicas"}, &listAppender{key: "follower.replication.throttled.replicas"}
 	for i, burst := range []func(*Actor){
-		writesAndReads, commitsAndReads, transactionBurst, patient.onOneConnection, impatient.givingUp,
+		writesAndReads, sessionBurst, commitsAndReads, transactionBurst, patient.onOneConnection, impatient.givingUp,
 	} {
 		r.Spawn(fmt.Sprint("client", i), func(a *Actor) {
 			for !r.Stopping {
@@ -212,6 +212,28 @@ func positionIn(resp protocol.Response) (code int16, offset, appended int64) {
 	}
 	p := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
 	return p.ErrorCode, p.HighWatermark, 0
+}
+
+// sessionBurst sends the next requests of a fetch session behind one that waits. Each needs the epoch that its predecessor leaves.
+func sessionBurst(a *Actor) {
+	fetch := func(id, epoch, waitMs int32) *protocol.FetchRequest {
+		req := FetchRequest(recordsTopic, 0, 0)
+		req.SessionId, req.SessionEpoch = id, epoch
+		req.MaxWaitMs, req.MinBytes = waitMs, 1<<20
+		req.Topics[0].Partitions[0].PartitionMaxBytes = 1
+		return req
+	}
+	opened, ok := Call[*protocol.FetchResponse](a, a.Broker(1), 12, fetch(0, 0, 0))
+	if !ok || opened.SessionId == 0 {
+		return
+	}
+	id := opened.SessionId
+	for i, resp := range sendBurst(a, versioned{12, fetch(id, 1, 100)}, versioned{12, fetch(id, 2, 0)}, versioned{12, fetch(id, -1, 0)}) {
+		if err := kerr.FromCode(resp.(*protocol.FetchResponse).ErrorCode); err != nil {
+			a.Fail(fmt.Errorf("invariant 21: request %d of a fetch session got %w", i, err))
+		}
+		a.Count("judged session")
+	}
 }
 
 // commitsAndReads mixes commits of rising offsets with reads, which must return the last commit before them.
