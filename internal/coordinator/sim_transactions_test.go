@@ -15,3 +15,11 @@ func TestTransactionSeeds(t *testing.T) {
 	RunSeeds(t, []string{group.OffsetsTopic, txn.StateTopic}, TransactionWorkload,
 		"committed transaction", "failed transaction", "late request", "failover after a marker")
 }
+
+// TestZombieSeeds has a group consume, transform and produce. Fenced producers, removed members and deposed
+// coordinators come back and send their next request, and a partition is offline when its transaction commits.
+// Each input must count exactly once.
+func TestZombieSeeds(t *testing.T) {
+	RunSeedsWith(t, PipelineSettings, []string{group.OffsetsTopic, txn.StateTopic, InputTopic}, PipelineWorkload,
+		"committed transaction", "fenced producer", "removed member", "deposed coordinator", "commit to an offline partition")
+}

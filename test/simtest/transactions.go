@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,6 +34,7 @@ type Counter struct {
 	// KeepsEpoch makes a producer of version 1 go on in its epoch. It then sends no late request itself.
 	KeepsEpoch bool
 	sequence   int32
+	group      string // in place of ID
 }
 
 func (c *Counter) Run() {
@@ -172,7 +174,7 @@ func (c *Counter) addPartitions() error {
 		return r.ResultsByTopicV3AndBelow[0].ResultsByPartition[0].PartitionErrorCode
 	})
 	if err == nil {
-		req := &protocol.AddOffsetsToTxnRequest{TransactionalId: c.ID, ProducerId: c.Producer.ID, ProducerEpoch: c.Producer.Epoch, GroupId: c.ID}
+		req := &protocol.AddOffsetsToTxnRequest{TransactionalId: c.ID, ProducerId: c.Producer.ID, ProducerEpoch: c.Producer.Epoch, GroupId: cmp.Or(c.group, c.ID)}
 		_, err = Retry(c.Actor, c.transactionCoordinator, 3, req, func(r *protocol.AddOffsetsToTxnResponse) int16 { return r.ErrorCode })
 	}
 	return err
