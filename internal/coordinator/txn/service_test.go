@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // rig is a coordinator whose cluster has one topic, t, on a broker that the test can take down.
@@ -26,9 +27,14 @@ type rig struct {
 	down    bool
 	deleted bool
 	markers []string
+
+	leader     int32           // of all partitions; the coordinator is broker 1
+	refusals   map[int32]error // of markers, by partition
+	markerTime time.Duration
+	lastMarker protocol.WriteTxnMarkersRequestWritableTxnMarker
 }
 
-func (r *rig) Leader(string, int32) (int32, bool)          { return 2, !r.deleted }
+func (r *rig) Leader(string, int32) (int32, bool)          { return r.leader, !r.deleted }
 func (r *rig) PartitionCount(string) int32                 { return 1 }
 func (r *rig) MayPipeline(int32) bool                      { return false }
 func (r *rig) IsInternal(string) bool                      { return false }
@@ -36,29 +42,44 @@ func (r *rig) OffsetsPartition(string) Partition           { return Partition{"t
 func (r *rig) FeatureLevel(string) int16                   { return r.level }
 func (r *rig) NewProducerID(done func(int64, *kerr.Error)) { r.lastID++; done(r.lastID, nil) }
 
-func (r *rig) Send(_ int32, req protocol.Request, _ int16, done func(protocol.Response, error)) {
-	if r.down {
+func (r *rig) Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	if r.down || broker != r.leader {
 		done(nil, kerr.NetworkException)
+		return
+	}
+	if add, ok := req.(*protocol.AddPartitionsToTxnRequest); ok { // the rig plays the other broker too
+		r.svc.AddPartitionsToTxn(&rpc.Context{APIVersion: version}, add, func(resp *protocol.AddPartitionsToTxnResponse) { done(resp, nil) })
 		return
 	}
 	resp := protocol.NewWriteTxnMarkersResponse()
 	for _, m := range req.(*protocol.WriteTxnMarkersRequest).Markers {
 		r.markers = append(r.markers, fmt.Sprintf("%d/%d commit=%t", m.ProducerId, m.ProducerEpoch, m.TransactionResult))
-		resp.Markers = append(resp.Markers, protocol.WriteTxnMarkersResponseWritableTxnMarkerResult{
-			ProducerId: m.ProducerId, Topics: []protocol.WriteTxnMarkersResponseWritableTxnMarkerTopicResult{
-				{Name: "t", Partitions: make([]protocol.WriteTxnMarkersResponseWritableTxnMarkerPartitionResult, 1)},
-			},
-		})
+		r.lastMarker = m
+		result := protocol.WriteTxnMarkersResponseWritableTxnMarkerResult{ProducerId: m.ProducerId}
+		for _, t := range m.Topics {
+			topic := protocol.WriteTxnMarkersResponseWritableTxnMarkerTopicResult{Name: t.Name}
+			for _, p := range t.PartitionIndexes {
+				topic.Partitions = append(topic.Partitions, protocol.WriteTxnMarkersResponseWritableTxnMarkerPartitionResult{
+					PartitionIndex: p, ErrorCode: kerr.Code(r.refusals[p]),
+				})
+			}
+			result.Topics = append(result.Topics, topic)
+		}
+		resp.Markers = append(resp.Markers, result)
+	}
+	if r.markerTime > 0 {
+		r.world.After(r.markerTime, "markers", func() { done(resp, nil) })
+		return
 	}
 	done(resp, nil)
 }
 
 // newRig starts with an open transaction of producer 7 under the transactional id x.
 func newRig(t *testing.T, epoch int16, timeoutMs int32) *rig {
-	r := &rig{t: t, world: sim.NewWorld(1, sim.Options{}), lastID: 7, level: 2}
+	r := &rig{t: t, world: sim.NewWorld(1, sim.Options{}), lastID: 7, level: 2, leader: 2}
 	r.svc = NewService(r.world.NewNode("n"), Config{
 		NodeID: 1, MaxTimeoutMs: 60_000, IDExpiration: time.Hour, AbortInterval: 10 * time.Second, ExpiryInterval: time.Minute,
-		CommitTimeout: 5 * time.Second, LoadBufferSize: 1000, MarkerWait: 20 * time.Millisecond,
+		CommitTimeout: 5 * time.Second, LoadBufferSize: 1000, MarkerWait: 20 * time.Millisecond, RetryTimeout: 100 * time.Millisecond,
 	}, r, &r.logs)
 	r.failOver()
 	r.run(func(t transaction, in input) (*transaction, error) {
