@@ -119,6 +119,7 @@ func newCluster(b *build, programs *clients.Programs, name string) *cluster {
 	for id := leader; id <= voterB; id++ {
 		c.members[id] = &beside.Member{ID: id, Around: c.disk.Do, Log: filepath.Join(c.logDir, fmt.Sprint(id, ".log"))}
 	}
+	c.members[leader].Settings = []string{"log.cleaner.backoff.ms=1000"} // the default would exceed -patience
 	c.members[archive].Kind = b.ottla
 	if b.isKafka() { // further JVMs would only take the cores from those that are measured
 		for _, id := range []int32{victim, voterA, voterB} {

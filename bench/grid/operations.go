@@ -59,6 +59,7 @@ var operations = []operation{
 	{"list-groups", "ottla consumer-groups --list", during, listing("listed", "consumer-groups", "--list")},
 	{"replica", "ten partitions of 500 kB get a second replica, and lose it again", during, newReplica("plain", nil)},
 	{"compacted-replica", "the same with a compacted topic", during, newReplica("compacted", compacted)},
+	{"compact", "ten partitions get a dirty segment, until the leader has compacted them", during, compact},
 	{"create", "a new topic, until its first write", during, create(1)},
 	{"wide-create", "the same with ten partitions", during, create(10)},
 	{"restart", "the follower shuts down and starts, until it is in sync", duringCold, restart},
@@ -296,6 +297,42 @@ func newReplica(name string, settings map[string]string) func(context.Context, *
 			return nil
 		}, client.ProduceSync(ctx, records...).FirstErr()
 	}
+}
+
+// compact overwrites a key twice. Each write rolls the segments, so the cleaner can remove what preceded both.
+func compact(ctx context.Context, c *cluster) (attempt, error) {
+	const partitions = 10
+	topic := beside.Topic{Name: "compact", Partitions: partitions, On: [][]int32{alone}, Settings: map[string]string{
+		"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0",
+	}}
+	client, errClient := c.client()
+	var written int64 // to each partition
+	overwrite := func(ctx context.Context) error {
+		time.Sleep(2 * time.Millisecond) // so that the timestamps differ by more than segment.ms
+		var records []*kgo.Record
+		for p := range int32(partitions) {
+			records = append(records, &kgo.Record{Topic: topic.Name, Partition: p, Key: []byte("key"), Value: beside.RecordValue(recordBytes)})
+		}
+		written++
+		return client.ProduceSync(ctx, records...).FirstErr()
+	}
+	// A compacted log has the record of its active segment, and the one before it.
+	isDirty := func(p kmsg.FetchResponseTopicPartition) bool {
+		var first kmsg.RecordBatch
+		return first.ReadFrom(p.RecordBatches) != nil || first.FirstOffset < p.HighWatermark-2
+	}
+	return func(ctx context.Context) error {
+		time.Sleep(100 * time.Millisecond) // so that every attempt finds the cleaner asleep
+		for goal := max(written, 1) + 2; written < goal; {
+			if err := overwrite(ctx); err != nil {
+				return err
+			}
+		}
+		return beside.Until(ctx, "the compaction", pollInterval, func() bool {
+			resp, err := fetch(ctx, c.admin, fetchRequest(topic.Name, partitions, 0))
+			return err == nil && !slices.ContainsFunc(resp.Topics[0].Partitions, isDirty)
+		})
+	}, errors.Join(errClient, c.create(ctx, topic))
 }
 
 func restart(ctx context.Context, c *cluster) (attempt, error) {

@@ -53,6 +53,7 @@ var troubles = []trouble{
 	{name: "frozen-quorum", about: "two of three voters are frozen", begin: frozenQuorum, settles: 4 * time.Second, lasts: 40 * time.Second},
 	{name: "logins", about: "500 clients log in again and again", begin: crowdOfLogins, settles: 2 * time.Second},
 	{name: "reassignment", about: "the follower copies 50 MB under a throttle of 100 kB/s", begin: throttledReassignment},
+	{name: "topic-churn", about: "topics come and go: a client creates or deletes one three times a second", begin: topicsComeAndGo},
 	{
 		name: "crash", about: "the minute after kill -9 of the nodes, in which an fsync takes 40 ms",
 		arrange: ownVoters, begin: crash, settles: 5 * time.Second,
@@ -164,6 +165,27 @@ func throttledReassignment(ctx context.Context, c *cluster) error {
 	c.untilTroubleEnds.atEnd(func() { _, _ = c.timeAttempt(func(ctx context.Context) error { return throttle(ctx, 1e9) }) })
 	errFill := c.createFilled(ctx, topic, 10*megabytesEach, beside.RecordBatch(100, recordBytes))
 	return errors.Join(errFill, throttle(ctx, 100e3), c.reassign(ctx, topic.Name, partitions, replicated))
+}
+
+func topicsComeAndGo(_ context.Context, c *cluster) error {
+	conn, err := c.connection(leader)
+	if err != nil {
+		return err
+	}
+	changes := 0
+	c.untilTroubleEnds.repeat(time.Second/3, func(ctx context.Context) error {
+		topic := beside.Topic{Name: fmt.Sprint("passing-", changes/2), Partitions: 4, On: [][]int32{alone}}
+		changes++
+		if changes%2 == 1 {
+			return topic.Create(ctx, conn)
+		}
+		req := &kmsg.DeleteTopicsRequest{
+			TimeoutMillis: requestTimeoutMs, TopicNames: []string{topic.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic.Name}},
+		}
+		_, err := ask(ctx, conn, req, func(r *kmsg.DeleteTopicsResponse) int16 { return r.Topics[0].ErrorCode })
+		return err
+	})
+	return nil
 }
 
 // ownVoters is for the rows with an election, which must not give Kafka a controller of Ottla.
