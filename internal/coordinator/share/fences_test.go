@@ -55,6 +55,7 @@ func TestStaleLeadersAndStatesAreFenced(t *testing.T) {
 		{Initialize, in(5, 0, 7, 0), "NONE", "state=5 leader=0 start=7 completed=0"},
 		{Write, in(5, 2, 20, 0), "FENCED_LEADER_EPOCH", ""},
 		{Write, in(5, 3, 20, 0), "NONE", "state=5 leader=0 start=20 completed=0"},
+		{Read, in(5, 4, NoOffset, 0), "NONE", "state=5 leader=4 start=20 completed=0"},
 		{Initialize, in(6, 0, NoOffset, 0), "NONE", "state=6 leader=0 start=-1 completed=-1"},
 		{Delete, in(0, 0, 0, 0), "NONE", missing},
 	} {

@@ -25,6 +25,7 @@ type rig struct {
 	settings map[string]string
 	stored   share.State
 	readErr  error // of the next read of the state
+	writeErr error
 }
 
 func newRig(t *testing.T) *rig {
@@ -41,7 +42,7 @@ func (r *rig) Setting(group string, s membership.Setting) string {
 }
 
 func (r *rig) RunStateOp(op share.Op, _ share.Key, _ share.State, done func(share.State, error)) {
-	var err error
+	err := r.writeErr
 	if op == share.Read {
 		err, r.readErr = r.readErr, nil
 	}
@@ -73,7 +74,8 @@ func (r *rig) send(member string, epoch, records int32, acks ...ackBatch) (resul
 		Topics: []protocol.ShareFetchRequestFetchTopic{{Partitions: []protocol.ShareFetchRequestFetchPartition{{AcknowledgementBatches: acks}}}},
 	}
 	if records > 0 {
-		req.MaxRecords, req.BatchSize, req.MaxBytes, req.MaxWaitMs = records, records, 1<<20, 100
+		req.MaxRecords, req.BatchSize = records, records
+		req.MaxBytes, req.MaxWaitMs = 1<<20, 100
 	}
 	req.IsRenewAck = len(acks) > 0 && acks[0].AcknowledgeTypes[0] == ackRenew
 	r.manager.ShareFetch(&rpc.Context{}, req, func(resp *protocol.ShareFetchResponse) {
@@ -162,4 +164,15 @@ func TestANewSessionVerifiesTheState(t *testing.T) {
 			r.expect(r.send("a", openEpoch, 1), c.want)
 		})
 	}
+}
+
+// The first acknowledgement has taken effect, although the member was told to retry.
+func TestRepeatedAcknowledgementChangesNothing(t *testing.T) {
+	r := newRig(t)
+	r.expect(r.next("a", 2), "NONE 0-1")
+	r.writeErr = kerr.CoordinatorNotAvailable
+	r.expect(r.next("a", 0, ack(1, ackAccept)), "COORDINATOR_NOT_AVAILABLE")
+	r.writeErr = nil
+	r.expect(r.next("a", 0, ack(1, ackRelease)), "NONE")
+	r.expect(r.next("b", 1), "NONE 2-2")
 }

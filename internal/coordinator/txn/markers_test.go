@@ -12,8 +12,12 @@ import (
 
 // enlist asks as a partition's leader does, and returns the error for partition t-index.
 func (r *rig) enlist(p Producer, index int32, verifyOnly bool) (result string) {
+	began := r.world.Now()
 	r.svc.Enlist(Enlistment{TransactionalID: "x", Producer: p, Partitions: []Partition{{"t", index}}, VerifyOnly: verifyOnly}, func(errs []error) {
 		result = kerr.Name(kerr.Code(errs[0]))
+		if result != "CONCURRENT_TRANSACTIONS" && r.world.Now()-began >= r.svc.cfg.RetryTimeout {
+			r.t.Errorf("%s was retried", result)
+		}
 	})
 	r.world.RunFor(time.Second)
 	return result
@@ -175,4 +179,54 @@ func TestUnusedIDExpires(t *testing.T) {
 	r.expect(r.init(noProducer), "Empty {7 2}")
 	r.world.RunFor(2 * time.Hour)
 	r.expect(r.init(noProducer), "Empty {8 0}")
+}
+
+func TestDeposedCoordinatorDropsItsDecision(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.logs.Partition(0).Hold()
+	result := r.beginEndTxn(5, Producer{7, 0})
+	r.logs.Partition(0).Lose()
+	r.failOver()
+	r.logs.Partition(0).Commit()
+	r.expect(*result, "NOT_COORDINATOR {-1 -1}")
+	r.expect(r.state(), "Ongoing {7 0} []")
+}
+
+// The abort needs a new producer id, and the producer commits while that is being allocated.
+func TestTimeoutSparesATransactionThatHasJustEnded(t *testing.T) {
+	r := newRig(t, lastUsableEpoch, 1000)
+	r.idTime = 5 * time.Second
+	r.world.RunUntil(time.Minute, func() bool { return r.lastID > 7 })
+	r.run(func(t transaction, in input) (*transaction, error) { return t.endV1(in, t.producer, true) })
+	r.world.RunFor(time.Minute)
+	r.expect(r.state(), "CompleteCommit {7 32766} [7/32766 commit=true]")
+}
+
+// Markers are overdue only after some multiples of the time that their decision took to commit.
+func TestRequestWaitsLongerInASlowCluster(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.markerTime = 200 * time.Millisecond
+	r.logs.Partition(0).Hold()
+	r.beginEndTxn(5, Producer{7, 0})
+	r.world.RunFor(100 * time.Millisecond)
+	r.logs.Partition(0).Commit()
+	r.world.RunFor(time.Millisecond)
+	r.expect(r.commit(Producer{7, 0}), "CompleteCommit {7 1}")
+	r.svc.runtime.Do(0, "test", func(s *shard) { r.expect(fmt.Sprint(len(s.completions)), "0") }, func(err error) { t.Error(err) })
+	r.world.RunFor(time.Second)
+}
+
+func TestTransactionEndsAtTheMemoryLimit(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.budget.SetLimit(1)
+	var got []error
+	note := func(_ transaction, err error) { got = append(got, kerr.FromCode(kerr.Code(err))) }
+	client := &rpc.Context{}
+	r.svc.run("test", "new", client, func(t transaction, in input) (*transaction, error) { return t.initProducer(in, noProducer, 1000) }, note)
+	r.svc.run("test", "x", client, func(t transaction, in input) (*transaction, error) {
+		return t.addPartitions(in, t.producer, []Partition{{"t", 1}}, version2)
+	}, note)
+	r.svc.run("test", "unknown", client, func(t transaction, _ input) (*transaction, error) { return nil, t.checkWriter(Producer{1, 1}) }, note)
+	r.expect(r.commit(Producer{7, 0}), "PrepareCommit {7 1}")
+	r.expect(fmt.Sprint(got), "[COORDINATOR_LOAD_IN_PROGRESS COORDINATOR_LOAD_IN_PROGRESS INVALID_PRODUCER_ID_MAPPING]")
 }

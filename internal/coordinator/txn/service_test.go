@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -31,16 +32,23 @@ type rig struct {
 	leader     int32           // of all partitions; the coordinator is broker 1
 	refusals   map[int32]error // of markers, by partition
 	markerTime time.Duration
+	idTime     time.Duration // to allocate a producer id
+	budget     *budget.Budget
 	lastMarker protocol.WriteTxnMarkersRequestWritableTxnMarker
 }
 
-func (r *rig) Leader(string, int32) (int32, bool)          { return r.leader, !r.deleted }
-func (r *rig) PartitionCount(string) int32                 { return 1 }
-func (r *rig) MayPipeline(int32) bool                      { return false }
-func (r *rig) IsInternal(string) bool                      { return false }
-func (r *rig) OffsetsPartition(string) Partition           { return Partition{"t", 0} }
-func (r *rig) FeatureLevel(string) int16                   { return r.level }
-func (r *rig) NewProducerID(done func(int64, *kerr.Error)) { r.lastID++; done(r.lastID, nil) }
+func (r *rig) Leader(string, int32) (int32, bool) { return r.leader, !r.deleted }
+func (r *rig) PartitionCount(string) int32        { return 1 }
+func (r *rig) MayPipeline(int32) bool             { return false }
+func (r *rig) IsInternal(string) bool             { return false }
+func (r *rig) OffsetsPartition(string) Partition  { return Partition{"t", 0} }
+func (r *rig) FeatureLevel(string) int16          { return r.level }
+
+func (r *rig) NewProducerID(done func(int64, *kerr.Error)) {
+	r.lastID++
+	id := r.lastID
+	r.world.After(r.idTime, "producer id", func() { done(id, nil) })
+}
 
 func (r *rig) Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
 	if r.down || broker != r.leader {
@@ -77,9 +85,12 @@ func (r *rig) Send(broker int32, req protocol.Request, version int16, done func(
 // newRig starts with an open transaction of producer 7 under the transactional id x.
 func newRig(t *testing.T, epoch int16, timeoutMs int32) *rig {
 	r := &rig{t: t, world: sim.NewWorld(1, sim.Options{}), lastID: 7, level: 2, leader: 2}
-	r.svc = NewService(r.world.NewNode("n"), Config{
+	node := r.world.NewNode("n")
+	r.budget = budget.NewBudget(node, "transactions", "setting", 1<<20)
+	r.svc = NewService(node, Config{
 		NodeID: 1, MaxTimeoutMs: 60_000, IDExpiration: time.Hour, AbortInterval: 10 * time.Second, ExpiryInterval: time.Minute,
 		CommitTimeout: 5 * time.Second, LoadBufferSize: 1000, MarkerWait: 20 * time.Millisecond, RetryTimeout: 100 * time.Millisecond,
+		Budget: r.budget,
 	}, r, &r.logs)
 	r.failOver()
 	r.run(func(t transaction, in input) (*transaction, error) {

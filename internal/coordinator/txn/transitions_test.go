@@ -5,7 +5,9 @@ import (
 	"math"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 const lastUsableEpoch = math.MaxInt16 - 1
@@ -45,7 +47,8 @@ func TestTransitions(t *testing.T) {
 	bumpedFrom4 := func(t *transaction) { t.lastEpoch = 4 }
 	rotatedFrom6 := func(t *transaction) { t.previousID, t.lastEpoch = 6, lastUsableEpoch }
 	const commit, abort = true, false
-	const fenced, concurrent, wrongID, wrongState = "PRODUCER_FENCED", "CONCURRENT_TRANSACTIONS", "INVALID_PRODUCER_ID_MAPPING", "INVALID_TXN_STATE"
+	const fenced, concurrent = "PRODUCER_FENCED", "CONCURRENT_TRANSACTIONS"
+	const wrongID, wrongState = "INVALID_PRODUCER_ID_MAPPING", "INVALID_TXN_STATE"
 
 	for _, c := range []struct {
 		name string
@@ -134,6 +137,15 @@ func TestStoredTransactions(t *testing.T) {
 		decoded, err := decodeTransaction(c.value)
 		if got := fmt.Sprintf("v%d %v %t", decoded.version, decoded.partitions, err != nil); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAnEmptyStateStoresNoListOfPartitions(t *testing.T) {
+	for _, s := range []status{empty, completeCommit} {
+		v := protocol.NewTransactionLogValue()
+		if err := coordinator.DecodeValue(v, stateOf(s, 5).encode(2)); err != nil || (v.TransactionPartitions == nil) != (s == empty) {
+			t.Errorf("%v: %#v, %v", s, v.TransactionPartitions, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"encoding/binary"
 	"errors"
 	"testing"
 	"time"
@@ -200,7 +201,8 @@ func TestLastOffsetBelongsToTheEpoch(t *testing.T) {
 }
 
 func TestOnlyMarkersEndTransactions(t *testing.T) {
-	const controlFlag, attributesAt = 0x20, 22
+	const controlFlag = 0x20
+	const lengthAt, attributesAt = 8, 22
 	control := func(id int64, key ...byte) record.Batch {
 		b := record.NewBuilder(0, record.None)
 		b.SetProducer(id, 0, 0)
@@ -211,6 +213,9 @@ func TestOnlyMarkersEndTransactions(t *testing.T) {
 	}
 	data := control(9, 0, 0, 0, 1)
 	data[attributesAt] &^= controlFlag
+	emptied := control(9)[:record.BatchHeaderSize]
+	binary.BigEndian.PutUint32(emptied[lengthAt:], record.BatchHeaderSize-lengthAt-4)
+	clear(emptied[record.BatchHeaderSize-4:]) // the number of records
 	for name, c := range map[string]struct {
 		batch           record.Batch
 		isMarker, fails bool
@@ -219,6 +224,7 @@ func TestOnlyMarkersEndTransactions(t *testing.T) {
 		"data with a commit's key": {batch: data},
 		"no producer":              {batch: control(-1, 0, 0, 0, 1)},
 		"another control type":     {batch: control(9, 0, 0, 0, 2)},
+		"emptied by compaction":    {batch: emptied},
 		"a short key":              {batch: control(9, 0), fails: true},
 	} {
 		if m, err := MarkerOf(c.batch); (m != nil) != c.isMarker || (err != nil) != c.fails {
@@ -234,5 +240,20 @@ func TestOnlyMarkersEndTransactions(t *testing.T) {
 	l.Update(produced{id: -1}.batch(t), nil)
 	if len(l.Entries) != 1 {
 		t.Error("a batch without a producer has got an entry")
+	}
+}
+
+func TestKnownProducerIsVerifiedAtTheMemoryLimit(t *testing.T) {
+	s, _ := twoLogs()
+	for id := range int64(20) {
+		s.Update(produced{id: id}.batch(t), nil)
+	}
+	for id := range int64(20) {
+		if _, err := s.StartVerification(id, 0, 1, false, 0); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := s.StartVerification(99, 0, 0, false, 0); !errors.Is(err, ErrMemoryLimit) {
+		t.Errorf("a new producer: %v", err)
 	}
 }
