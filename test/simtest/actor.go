@@ -119,11 +119,13 @@ func (a *Actor) CoordinatorOf(topic, key string) func() *sim.Member {
 // RunSeeds plays a workload through a storm, once for each seed. begin spawns the actors and returns
 // the check that runs when all of them have returned.
 func RunSeeds(t *testing.T, topics []string, begin func(*WorkloadRun) (check func(*Actor) error), counters ...string) {
+	t.Helper()
 	RunSeedsWith(t, []string{"group.streams.num.standby.replicas=1"}, topics, begin, counters...)
 }
 
 // RunSeedsWith is RunSeeds with other settings of the nodes.
 func RunSeedsWith(t *testing.T, settings, topics []string, begin func(*WorkloadRun) (check func(*Actor) error), counters ...string) {
+	t.Helper() // test/planted reads only messages from test files
 	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 2)
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
