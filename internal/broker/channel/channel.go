@@ -84,6 +84,7 @@ type request struct {
 	deadline  time.Duration
 	timer     env.Timer
 	attempt   int                            // number of the current attempt; responses to earlier ones are ignored
+	breaks    int                            // see noteBreak
 	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
 	done      func(protocol.Response, error) // nil once called
 
@@ -224,6 +225,11 @@ func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response
 	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
 		m.finish(r, nil, err)
 	case err != nil || IsNotController(resp):
+		if r.isChange && m.noteBreak(r, err) {
+			m.withdrawChanges(r)
+			m.finish(r, nil, err)
+			return
+		}
 		m.retry(r)
 	default:
 		if r.isChange && r.sentTo == m.leader && MayHaveChanged(resp) {

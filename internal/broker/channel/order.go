@@ -1,6 +1,11 @@
 package channel
 
-import "slices"
+import (
+	"errors"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/rpc"
+)
 
 // The changes that a broker forwards take effect in the order of their arrival, also across a failover. For example, a
 // client gives up on setting retention.ms to 1000, and sets it back on a new connection. The first change must not come last.
@@ -55,4 +60,17 @@ func (m *Manager) withdrawChanges(failed *request) {
 	}
 	q.sent = i
 	q.isAccepting = false
+}
+
+// maxBreaks attempts take about a second.
+const maxBreaks = 20
+
+// noteBreak counts the connections that have broken under a change, and reports whether to give it up for the sake of those
+// behind it. For example, a controller closes the connection at each request that exceeds its socket.request.max.bytes.
+func (m *Manager) noteBreak(r *request, err error) (shouldGiveUp bool) {
+	if !errors.Is(err, rpc.ErrDisconnected) || errors.As(err, new(rpc.ConnectError)) {
+		return false
+	}
+	r.breaks++
+	return r.breaks >= maxBreaks && r != m.changes.requests[len(m.changes.requests)-1]
 }
