@@ -155,6 +155,8 @@ type loader struct {
 	// firstRecoveredBase is the base offset of the first recovered segment, or math.MaxInt64.
 	firstRecoveredBase int64
 	abortedCounts      []byte // the contents of layout.AbortedCountsFile, once it has been read
+	// doubtfulTail spans the log's last batch and the gap before it, if a crash may have raised that batch's offset.
+	doubtfulTail checkpoint.PossibleHoles
 }
 
 func (ld *loader) run() error {

@@ -226,6 +226,8 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 					b.BaseOffset(), b.LastOffset(), lastOffset, next)
 			} else if ld.opts.Gapless && next != b.NextOffset() {
 				problem = fmt.Sprintf("a batch at offset %d cannot follow offset %d in a log without gaps", b.BaseOffset(), lastOffset)
+			} else if next == offsetLimit(s) && !ld.opts.Clean && lastOffset+1 >= ld.opts.RecoveryPoint {
+				ld.doubtfulTail = checkpoint.PossibleHoles{From: lastOffset + 1, To: b.NextOffset()}
 			}
 		}
 		if problem != "" {
@@ -248,10 +250,13 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 	return validBytes, err
 }
 
+// offsetLimit returns the first offset that s cannot hold.
+func offsetLimit(s *segment.Segment) int64 { return s.Base + 1<<31 }
+
 // offsetAfter returns the base offset of the batch at position, or else that of the next segment.
 // If neither exists, it returns the first offset that s cannot hold.
 func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int64) int64 {
-	next := s.Base + 1<<31
+	next := offsetLimit(s)
 	if i := slices.Index(ld.segments, s); i >= 0 && i+1 < len(ld.segments) {
 		next = ld.segments[i+1].Base
 	}
