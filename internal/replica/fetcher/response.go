@@ -25,16 +25,22 @@ func (p *fetched) apply() {
 	p.isApplied = true
 }
 
-// maxParallelCopies is how many partitions of one response append compacted records at the same time.
+// mayWaitForDisk reports whether apply may need several fsyncs. Before a log appends compacted records, it may have to
+// write three files durably, and a truncation at a possible hole takes more.
+func (p *fetched) mayWaitForDisk() bool {
+	_, isCopy := p.data.CompactionNotice()
+	return p.data.ErrorCode == 0 && (isCopy || p.state.position.IsAtHole)
+}
+
+// maxParallelCopies is how many partitions of one response wait for the disk at the same time.
 const maxParallelCopies = 16
 
-// handleFetched passes each of f.fetched to handle. Before a log appends compacted records, it may have to write three
-// files durably. Those appends therefore run first and side by side, so that the other partitions wait only once.
+// handleFetched passes each of f.fetched to handle. The partitions that may wait for the disk are applied first and
+// side by side, so that the others wait only once.
 func (f *fetcher) handleFetched(handle func(*fetched)) {
 	var copies []*fetched
 	for i := range f.fetched {
-		p := &f.fetched[i]
-		if _, isCopy := p.data.CompactionNotice(); isCopy && p.data.ErrorCode == 0 {
+		if p := &f.fetched[i]; p.mayWaitForDisk() {
 			copies = append(copies, p)
 		}
 	}
