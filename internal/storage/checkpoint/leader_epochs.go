@@ -1,7 +1,10 @@
 package checkpoint
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"sort"
@@ -42,7 +45,18 @@ func NewLeaderEpochs(fsys env.FS, path string, dirty bool) *LeaderEpochs {
 
 // OpenLeaderEpochs reads the file, which may be missing.
 func OpenLeaderEpochs(fsys env.FS, path string) (*LeaderEpochs, error) {
-	lines, err := readCheckpoint(fsys, path, 2) // epoch, start offset
+	data, err := env.ReadFile(fsys, path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 {
+		return leaderEpochsOf(fsys, path, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// "9 52" that is cut to "9 5" would give epoch 9 the records of earlier epochs.
+	if !bytes.HasSuffix(data, []byte("\n")) {
+		return nil, fmt.Errorf("read %s: the last line is cut short", path)
+	}
+	lines, err := parseCheckpoint(path, data, 2) // epoch, start offset
 	if err != nil {
 		return nil, err
 	}

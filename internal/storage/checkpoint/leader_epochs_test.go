@@ -167,7 +167,7 @@ func TestLeaderEpochFile(t *testing.T) {
 	if data, err := env.ReadFile(fsys, path); err != nil || string(data) != "0\n2\n2 0\n4 17\n" {
 		t.Errorf("%q, %v", data, err)
 	}
-	for _, text := range []string{"0\n1\n-1 0\n", "0\n1\n1 -5\n", "0\n1\nx 5\n", "0\n1\n1\n", "0\n2\n1 0\n", "1\n0\n"} {
+	for _, text := range []string{"0\n1\n-1 0\n", "0\n1\n1 -5\n", "0\n1\nx 5\n", "0\n1\n1\n", "0\n2\n1 0\n", "1\n0\n", "0\n2\n7 42\n9 5"} {
 		if err := env.WriteFileAtomic(fsys, path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
