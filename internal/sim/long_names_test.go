@@ -51,6 +51,7 @@ func TestLongTransactionalIDSeeds(t *testing.T) {
 			r.Spawn(fmt.Sprint("counter", i), func(a *Actor) { (&Counter{Actor: a, Ledger: l, ID: id, V2: i == 0}).Run() })
 		}
 		r.Faults = func() {
+			r.RunUntil(time.Minute, func() bool { return len(l.Acknowledged) > 0 }) // the faults may allow no commit
 			for range 3 {
 				r.Storm.Step()
 			}
@@ -58,7 +59,7 @@ func TestLongTransactionalIDSeeds(t *testing.T) {
 		return func(a *Actor) error {
 			readers := make([]CommittedReader, WorkloadPartitions)
 			for p := range readers {
-				readers[p] = CommittedReader{Partition: int32(p), Open: map[int64]bool{}}
+				readers[p] = CommittedReader{Partition: int32(p), MaxBytes: 1 << 20, Open: map[int64]bool{}} // each record has an id of 32 kB
 			}
 			if len(l.Acknowledged) == 0 {
 				return errors.New("no transaction was committed")

@@ -305,6 +305,7 @@ func (l *Ledger) checkValues(values []string) (map[string]int64, error) {
 // CommittedReader is a read_committed consumer of one partition.
 type CommittedReader struct {
 	Partition int32
+	MaxBytes  int32 // of one fetch, if sim.FetchRequest asks for less
 	offset    int64
 	values    []string
 	Open      map[int64]bool // by producer id: its last batch was not a marker
@@ -315,6 +316,8 @@ func (r *CommittedReader) poll(a *Actor) (atEnd bool) {
 	a.Sleep(5 * sim.RetryBackoff)
 	req := sim.FetchRequest(WorkloadTopic, r.Partition, r.offset)
 	req.IsolationLevel = 1
+	req.MaxBytes = max(req.MaxBytes, r.MaxBytes)
+	req.Topics[0].Partitions[0].PartitionMaxBytes = req.MaxBytes
 	resp, err := Retry(a, a.Leader(WorkloadTopic, r.Partition), 12, req, func(r *protocol.FetchResponse) int16 { return r.Responses[0].Partitions[0].ErrorCode })
 	if err != nil { // OFFSET_OUT_OF_RANGE from a deposed leader
 		clear(a.Routes)
