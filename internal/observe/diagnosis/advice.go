@@ -99,7 +99,7 @@ var advices = map[condition.Reason]advice{
 	"CORRUPT_MESSAGE":              {remedy: "for a producer, check its library and its network; for a consumer, see whether a replica is damaged", look: atTopic},
 	"UNSUPPORTED_COMPRESSION_TYPE": {remedy: "upgrade the client, or choose another compression.type", look: atTopicSettings},
 	"INVALID_REQUIRED_ACKS":        {remedy: "set the producer's acks to all, 1 or 0"},
-	"POLICY_VIOLATION":             {remedy: "follow the node's reason. A protected topic must first leave ottla.topic.protected.regex; for a mirror's topic, write to the source or promote the topic"},
+	"POLICY_VIOLATION":             {remedy: "follow the node's reason, which names the rule. For example, a protected topic must first leave ottla.topic.protected.regex, and a mirror's topic takes writes only once it is promoted"},
 	"OFFSET_OUT_OF_RANGE": {remedy: "the consumer asks for records that are deleted, or not yet written. It skips or repeats records, or with auto.offset.reset=none it stops. " +
 		"Raise the topic's retention if it cannot keep up. ottla consumer-groups --reset-offsets gets it going again, and loses the records that it skips", look: atTopicSettings},
 
