@@ -110,7 +110,7 @@ func TestRulesForNewTopicsAndPartitions(t *testing.T) {
 		{Topic{"orders", 10, 2}, "replication factor 2 is below", "rebalance --replication-factor"},
 		{Topic{"__orders", 10, 3}, "the name does not match", ""},
 		{Topic{"tmp_1", 11, 1}, "", ""},
-		{Topic{"__remote_log_metadata", 50, 1}, "", ""},
+		{Topic{"__remote_log_metadata", 50, 1}, "", "remote.log.metadata.topic.num.partitions"},
 		{Topic{"__consumer_offsets", 50, 1}, "", "offsets.topic.num.partitions"},
 		{Topic{"__transaction_state", 50, 1}, "", "transaction.state.log.num.partitions"},
 		{Topic{"__share_group_state", 50, 1}, "", "share.coordinator.state.topic.num.partitions"},

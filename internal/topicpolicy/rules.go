@@ -7,11 +7,12 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 )
 
-// partitionSettings has the setting from which each coordinator's topic takes its partition count.
+// partitionSettings has the setting from which each of the cluster's own topics takes its partition count.
 var partitionSettings = map[string]string{
-	"__consumer_offsets":  "offsets.topic.num.partitions",
-	"__transaction_state": "transaction.state.log.num.partitions",
-	"__share_group_state": "share.coordinator.state.topic.num.partitions",
+	"__consumer_offsets":    "offsets.topic.num.partitions",
+	"__transaction_state":   "transaction.state.log.num.partitions",
+	"__share_group_state":   "share.coordinator.state.topic.num.partitions",
+	"__remote_log_metadata": "rlmm.config.remote.log.metadata.topic.num.partitions",
 }
 
 const orExempt = ", or add the topic to " + config.ExemptTopicsKey
@@ -42,11 +43,11 @@ func (p *Policy) CheckCreation(t Topic, settings map[string]string) error {
 }
 
 // CheckGrowth refuses more partitions that break a rule. It does not judge the name, which the topic
-// has already. With any settings, it refuses them for a coordinator's topic: a key's partition
-// follows from the count, so the coordinator would no longer find what it has stored.
+// has already. With any settings, it refuses them for the cluster's own topics: a key's
+// partition follows from the count, so the brokers would no longer find what they have stored.
 func (p *Policy) CheckGrowth(t Topic) error {
-	if setting, isCoordinators := partitionSettings[t.Name]; isCoordinators {
-		return refuse(t.Name, "with %d partitions, its coordinators would look for their stored state in the wrong ones, and lose it; "+
+	if setting, isClusters := partitionSettings[t.Name]; isClusters {
+		return refuse(t.Name, "with %d partitions, the brokers would look for their stored state in the wrong ones, and lose it; "+
 			"spread its load with ottla rebalance, or mirror to a new cluster that has a higher %s", t.Partitions, setting)
 	}
 	if p.isExempt(t.Name) {
@@ -58,7 +59,7 @@ func (p *Policy) CheckGrowth(t Topic) error {
 // isExempt reports whether the rules leave a topic alone. A user's topic can start with __ too, so
 // the cluster's own topics are listed.
 func (p *Policy) isExempt(topic string) bool {
-	return partitionSettings[topic] != "" || topic == "__remote_log_metadata" || matches(p.exempt, topic)
+	return partitionSettings[topic] != "" || matches(p.exempt, topic)
 }
 
 func (p *Policy) checkSize(t Topic, moreReplicas string) error {
