@@ -46,7 +46,7 @@ func NewLeaderEpochs(fsys env.FS, path string, dirty bool) *LeaderEpochs {
 // OpenLeaderEpochs reads the file, which may be missing.
 func OpenLeaderEpochs(fsys env.FS, path string) (*LeaderEpochs, error) {
 	data, err := env.ReadFile(fsys, path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(data) == 0) {
 		return leaderEpochsOf(fsys, path, nil)
 	}
 	if err != nil {
