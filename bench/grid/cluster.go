@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -100,6 +101,7 @@ type cluster struct {
 	topics   []string         // that create has made
 	logsFrom map[string]int64 // the size of each log when the trouble began
 	cell     cell             // that is being measured; an attempt adds its signs
+	served   atomic.Int64     // logins or fetches of the trouble's load, so far
 }
 
 func newCluster(b *build, programs *clients.Programs, name string) *cluster {

@@ -24,6 +24,7 @@ type cell struct {
 	Attempts      int    // that were timed
 	Failure       string `json:",omitempty"`
 	TimedOut      bool   `json:",omitempty"` // the failure is only the end of the grid's patience
+	Served        int64  `json:",omitempty"` // logins or fetches of the trouble's load meanwhile
 	// Findings are kinds of what a tool has reported, and Warnings kinds of what the nodes have logged.
 	Findings, Warnings []string `json:",omitempty"`
 }

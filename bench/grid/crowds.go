@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -119,14 +121,14 @@ func fetching(requestOf func(number int) *kmsg.FetchRequest) func() (visit, erro
 				if _, err := (&beside.Conn{Conn: conn}).Skip(request, setUpWithin); err != nil {
 					return err
 				}
-				announceService()
+				served.Add(1)
 			}
 		}, nil
 	}
 }
 
-// announceService tells startLoad that the leader serves the load.
-var announceService = sync.OnceFunc(func() { fmt.Println() })
+// served counts a load's logins or fetches, in the load's process.
+var served atomic.Int64
 
 // startFetching tries one of a load's requests first, because its clients do not read the errors in their responses.
 func (c *cluster) startFetching(ctx context.Context, name string, clients int, sample *kmsg.FetchRequest) error {
@@ -159,13 +161,21 @@ func (c *cluster) startLoad(name string, clients, port int) error {
 	}
 	c.untilTroubleEnds.atEnd(func() { _ = cmd.Wait() })
 	defer time.AfterFunc(*patience, func() { _ = cmd.Process.Kill() }).Stop()
-	if _, err := output.Read(make([]byte, 1)); err != nil {
+	counts := bufio.NewScanner(output)
+	if !counts.Scan() {
 		return fmt.Errorf("the leader has served no client of the load %s within %s", name, *patience)
 	}
+	c.untilTroubleEnds.running.Go(func() {
+		for counts.Scan() {
+			if count, err := strconv.ParseInt(counts.Text(), 10, 64); err == nil {
+				c.served.Store(count)
+			}
+		}
+	})
 	return nil
 }
 
-// runLoad is the main function of that process. It never returns.
+// runLoad is the main function of that process. From the first success on, it keeps printing their count. It never returns.
 func runLoad(name string) {
 	v, errLoad := loads[name]()
 	clients, err := strconv.Atoi(os.Args[2])
@@ -183,9 +193,13 @@ func runLoad(name string) {
 					time.Sleep(100 * time.Millisecond)
 					continue
 				}
-				announceService()
+				served.Add(1)
 			}
 		}()
 	}
-	select {}
+	for range time.Tick(20 * time.Millisecond) {
+		if count := served.Load(); count > 0 {
+			fmt.Println(count)
+		}
+	}
 }

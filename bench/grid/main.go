@@ -25,7 +25,8 @@
 // Only one cluster runs at a time, because a trouble would reach the other. Its files are in memory, and
 // an fsync takes 1 ms. A time is the client's, so it includes the client's share of the cores. The tools
 // are Ottla's, also beside Kafka, and so are the archive broker and the idle nodes. Kafka's nodes are cold
-// again in the rows crash and upgrade.
+// again in the rows crash and upgrade. The clients of a trouble's load come back at once, so the faster
+// system serves more of them; the column "load/s" has their rate.
 //
 // # A flag
 //

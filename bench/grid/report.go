@@ -34,11 +34,29 @@ func (c cell) String() string {
 	return fmt.Sprintf("%s (%s)", milliseconds(c.Mean), milliseconds(c.Slowest))
 }
 
+// loadRate returns how many logins or fetches of the trouble's load were served each second, while the cells
+// were measured. The load's clients come back at once, so the faster system has more of them to serve.
+func loadRate(cells ...cell) float64 {
+	var served int64
+	var total time.Duration
+	for _, c := range cells {
+		if c.Name != "onset" && c.Name != "recovery" { // which the load does not span
+			served += c.Served
+			total += c.Mean * time.Duration(c.Attempts)
+		}
+	}
+	return float64(served) / max(total, time.Millisecond).Seconds()
+}
+
 // print writes a line for each cell, with its flags. The failures and signs follow.
 func (r *row) print(builds []*build, accepted acceptedList) {
+	hasLoad := loadRate(r.This[0]...) > 0
 	fmt.Printf("   %-22s", "ms: mean (slowest)")
 	for _, b := range builds {
 		fmt.Printf(" %18s", b.name)
+		if hasLoad {
+			fmt.Printf(" %8s", "load/s")
+		}
 	}
 	fmt.Println()
 	var details []string
@@ -48,6 +66,9 @@ func (r *row) print(builds []*build, accepted acceptedList) {
 		for i, b := range builds {
 			c := typical(named(first.Name, [][][]cell{r.This, r.Other}[i]))
 			fmt.Printf(" %18s", c)
+			if hasLoad {
+				fmt.Printf(" %8.0f", loadRate(c))
+			}
 			if texts := slices.Concat(c.Findings, c.Warnings); c.failed() || len(texts) > 0 {
 				details = append(details, fmt.Sprintf("%s on %s: %s%s", c.Name, b.name, c.Failure, strings.Join(texts, " · ")))
 			}
@@ -60,6 +81,11 @@ func (r *row) print(builds []*build, accepted acceptedList) {
 			}
 		}
 		fmt.Println()
+	}
+	for i, b := range builds {
+		if hasLoad {
+			fmt.Printf("     logins or fetches of the load per second, on %s: %.0f\n", b.name, loadRate([][][]cell{r.This, r.Other}[i][0]...))
+		}
 	}
 	for _, line := range details {
 		fmt.Println("     " + line)

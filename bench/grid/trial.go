@@ -126,6 +126,7 @@ func (c *cluster) measure(o operation, a attempt) cell {
 		defer profiling.Wait()
 	}
 	var total time.Duration
+	servedBefore := c.served.Load()
 	for isDone := false; !isDone; {
 		took, err := c.timeAttempt(a)
 		if o.phase != remains {
@@ -141,6 +142,7 @@ func (c *cluster) measure(o operation, a attempt) cell {
 		hasEnough := total >= *window && (c.cell.Attempts >= enough || total >= windowsForEnough**window)
 		isDone = err != nil || hasEnough || o.phase >= afterwards
 	}
+	c.cell.Served = c.served.Load() - servedBefore
 	c.cell.Findings = slices.Compact(slices.Sorted(slices.Values(c.cell.Findings)))
 	c.cell.Warnings = slices.Compact(slices.Sorted(slices.Values(c.cell.Warnings)))
 	return c.cell
