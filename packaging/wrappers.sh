@@ -31,8 +31,8 @@ install_registries() {
 }
 
 lint_python() {
-	ruff check --quiet --no-cache --config python/ruff.toml python ../examples/python ../examples/shared
-	ruff format --quiet --diff --no-cache --config python/ruff.toml python ../examples/python ../examples/shared
+	ruff check --quiet --no-cache --config python/ruff.toml python ../examples/python ../examples/shared ../test/clientsuites
+	ruff format --quiet --diff --no-cache --config python/ruff.toml python ../examples/python ../examples/shared ../test/clientsuites
 	mypy --strict --no-error-summary --python-version 3.10 --cache-dir "$tools/mypy" python/ottla
 }
 

@@ -23,6 +23,7 @@ jobs:
           - upgrade recipes thorough coverage
           - interop applications security mirror
           - conformance migrations
+          - suites
           - stores containers browser zones
           - grid
           - publish
@@ -31,7 +32,7 @@ jobs:
     timeout-minutes: 180
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host # the grid limits a disk's rate with a cgroup
     steps:
       - uses: actions/checkout@v7
         with:

@@ -1,0 +1,27 @@
+//go:build interop && linux
+
+package clientsuites
+
+import (
+	"encoding/xml"
+	"os"
+	"path/filepath"
+)
+
+// kafkaPython runs the integration tests. They start their own nodes, with the stand-ins in testdata.
+func kafkaPython(b *bed) runner {
+	output(b.t, "cp", "testdata/service.py", filepath.Join(b.sources, "test"))
+	return b.pytest
+}
+
+func (b *bed) pytest(pattern string) results {
+	report := filepath.Join(b.logs, "report.xml")
+	out := b.record("suite", b.command("venv/bin/python", "-m", "pytest", "-p", "no:cacheprovider", "--junit-xml="+report, "-k", pattern, "test/integration"))
+	text, err := os.ReadFile(report)
+	if err != nil {
+		b.t.Fatalf("%v\n%s", err, tail(out))
+	}
+	var parsed junitReport
+	b.must(xml.Unmarshal(text, &parsed))
+	return parsed.results()
+}

@@ -1,0 +1,144 @@
+//go:build interop && linux
+
+package clientsuites
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+type status string
+
+const (
+	passes  status = "passes"
+	fails   status = "fails"
+	skipped status = "skipped"
+
+	// These are only in the list.
+	races  status = "races"  // the test must pass in one of a few tries
+	varies status = "varies" // it may pass or fail
+)
+
+type result struct {
+	status status
+	detail string
+}
+
+// results are by the name of the test.
+type results map[string]result
+
+// goResults reads the output of go test -v. Subtests count as parts of their test, and a test without an end has failed.
+func goResults(out string) results {
+	all := results{}
+	statuses := map[string]status{"--- PASS:": passes, "--- SKIP:": skipped}
+	for _, match := range regexp.MustCompile(`(?m)^(=== RUN|--- PASS:|--- SKIP:|--- FAIL:) +(Test\w*)(?: |$)`).FindAllStringSubmatchIndex(out, -1) {
+		mark, name := out[match[2]:match[3]], out[match[4]:match[5]]
+		detail := out[:match[1]]
+		if mark == "=== RUN" {
+			detail = out
+		}
+		all[name] = result{cmp.Or(statuses[mark], fails), detail}
+	}
+	return all
+}
+
+// librdkafkaResults reads the output of its test runner. A test without an end has failed.
+func librdkafkaResults(out string) results {
+	all := results{}
+	for _, match := range regexp.MustCompile(`\[(\d{4}_\w+) *[^\]]*\] WARN: SKIPPING TEST: (.*)`).FindAllStringSubmatch(out, -1) {
+		if !strings.HasPrefix(match[2], "Filtered") { // those need no broker
+			all[match[1]] = result{skipped, match[2]}
+		}
+	}
+	statuses := map[string]status{" PASSED": passes, " SKIPPED": skipped}
+	for _, match := range regexp.MustCompile(`= (?:Running test|Test) (\d{4}_\w+)( PASSED| SKIPPED| FAILED|) =`).FindAllStringSubmatch(out, -1) {
+		all[match[1]] = result{cmp.Or(statuses[match[2]], fails), out}
+	}
+	return all
+}
+
+// junitReport is the report of pytest.
+type junitReport struct {
+	Cases []struct {
+		Name     string   `xml:"name,attr"`
+		Failures []string `xml:"failure"`
+		Errors   []string `xml:"error"`
+		Skips    []string `xml:"skipped"`
+	} `xml:"testsuite>testcase"`
+}
+
+func (r junitReport) results() results {
+	all := results{}
+	for _, c := range r.Cases {
+		name := c.Name
+		switch problems := slices.Concat(c.Failures, c.Errors); {
+		case len(problems) > 0:
+			all[name] = result{fails, strings.Join(problems, "\n")}
+		case len(c.Skips) > 0:
+			all[name] = result{skipped, c.Skips[0]}
+		case all[name].status != fails: // a failed teardown is a second case of the same name
+			all[name] = result{status: passes}
+		}
+	}
+	return all
+}
+
+// readList returns the expected results of a suite's tests in testdata/failures.txt, for the system under test.
+func readList(t *testing.T, suite string) map[string]status {
+	column := 2
+	if *kafka {
+		column = 3
+	}
+	text, err := os.ReadFile("testdata/failures.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := map[string]status{}
+	for line := range strings.Lines(string(text)) {
+		f := strings.Fields(line)
+		if len(f) == 0 || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if len(f) < 5 {
+			t.Fatalf("testdata/failures.txt: a line needs the suites, the test, two results and a reason: %s", line)
+		}
+		if slices.Contains(strings.Split(f[0], ","), suite) {
+			list[f[1]] = status(f[column])
+		}
+	}
+	return list
+}
+
+// judge fails for each test whose result is not the expected one, and for a run with too few tests.
+func judge(t *testing.T, s suite, list map[string]status, all results) {
+	counts := map[status]int{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		got, want := all[name], cmp.Or(list[name], passes)
+		counts[got.status]++
+		switch {
+		case got.status == want, want == races && got.status == passes, want == varies && got.status != skipped:
+		case got.status == passes:
+			t.Errorf("%s passes: correct its line in testdata/failures.txt", name)
+		default:
+			t.Errorf("%s: got %q, want %q. The output ends:\n%s", name, got.status, want, tail(got.detail))
+		}
+	}
+	t.Logf("%s: %d tests ran, %d passed and %d failed; %d cannot run", s.name, counts[passes]+counts[fails], counts[passes], counts[fails], counts[skipped])
+	if *only != "" {
+		s.tests = 1
+		list = nil
+	}
+	if len(all) < s.tests {
+		t.Errorf("the suite has reported %d tests, and has at least %d", len(all), s.tests)
+	}
+	for name := range list {
+		if all[name].status == "" {
+			t.Errorf("%s is in testdata/failures.txt, but the suite has not reported it", name)
+		}
+	}
+}
