@@ -32,6 +32,15 @@ func (m *Manager) writeCleanerPoints(d *directory) error {
 	})
 }
 
+// writeNewCleanerPoints writes that file if a pass has ended since the last call. The file lists all logs,
+// so one write follows a whole run of passes. If a crash comes first, the passes are only repeated.
+func (m *Manager) writeNewCleanerPoints(d *directory) error {
+	if !d.hasNewCleanerPoints.Swap(false) {
+		return nil
+	}
+	return m.writeCleanerPoints(d)
+}
+
 // Uncleanable returns the partitions whose compaction has failed, sorted.
 func (m *Manager) Uncleanable() []storage.TopicPartition { return m.cleaner.Uncleanable() }
 
@@ -71,8 +80,8 @@ func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {
 
 func (h cleanerHost) Cleaned(l *storage.Log) {
 	if e := h.m.entry(l.TopicPartition()); e != nil {
-		if err := h.m.writeCleanerPoints(e.dir); err != nil {
-			h.m.fail(e.dir, err)
-		}
+		e.dir.hasNewCleanerPoints.Store(true)
 	}
 }
+
+func (h cleanerHost) Idle() { h.m.onDirectories(h.m.writeNewCleanerPoints)() }
