@@ -7,12 +7,14 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 )
 
+const remoteLogMetadata = "__remote_log_metadata"
+
 // partitionSettings has the setting from which each of the cluster's own topics takes its partition count.
 var partitionSettings = map[string]string{
-	"__consumer_offsets":    "offsets.topic.num.partitions",
-	"__transaction_state":   "transaction.state.log.num.partitions",
-	"__share_group_state":   "share.coordinator.state.topic.num.partitions",
-	"__remote_log_metadata": "rlmm.config.remote.log.metadata.topic.num.partitions",
+	"__consumer_offsets":  "offsets.topic.num.partitions",
+	"__transaction_state": "transaction.state.log.num.partitions",
+	"__share_group_state": "share.coordinator.state.topic.num.partitions",
+	remoteLogMetadata:     "rlmm.config.remote.log.metadata.topic.num.partitions",
 }
 
 const orExempt = ", or add the topic to " + config.ExemptTopicsKey
@@ -46,6 +48,10 @@ func (p *Policy) CheckCreation(t Topic, settings map[string]string) error {
 // has already. With any settings, it refuses them for the cluster's own topics: a key's
 // partition follows from the count, so the brokers would no longer find what they have stored.
 func (p *Policy) CheckGrowth(t Topic) error {
+	if t.Name == remoteLogMetadata { // whose brokers go by the setting, and not by the topic
+		return refuse(t.Name, "tiered storage stops unless the topic has as many partitions as %s says, and loses its segments if both change; "+
+			"if the two differ, set that to the topic's count and restart the brokers", partitionSettings[t.Name])
+	}
 	if setting, isClusters := partitionSettings[t.Name]; isClusters {
 		return refuse(t.Name, "with %d partitions, the brokers would look for their stored state in the wrong ones, and lose it; "+
 			"spread its load with ottla rebalance, or mirror to a new cluster that has a higher %s", t.Partitions, setting)
