@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,18 +52,22 @@ func TestLongTransactionalIDSeeds(t *testing.T) {
 			r.Spawn(fmt.Sprint("counter", i), func(a *Actor) { (&Counter{Actor: a, Ledger: l, ID: id, V2: i == 0}).Run() })
 		}
 		r.Faults = func() {
-			r.RunUntil(time.Minute, func() bool { return len(l.Acknowledged) > 0 }) // the faults may allow no commit
 			for range 3 {
 				r.Storm.Step()
+			}
+			r.Storm.HealAll()
+			earlier := len(l.Acknowledged)
+			for _, id := range ids {
+				isOwn := func(name string) bool { return strings.HasPrefix(name, id) }
+				if !r.RunUntil(2*time.Minute, func() bool { return slices.ContainsFunc(l.Acknowledged[earlier:], isOwn) }) {
+					r.Fail(errors.New("a producer has committed no transaction since the faults ended"))
+				}
 			}
 		}
 		return func(a *Actor) error {
 			readers := make([]CommittedReader, WorkloadPartitions)
 			for p := range readers {
 				readers[p] = CommittedReader{Partition: int32(p), MaxBytes: 1 << 20, Open: map[int64]bool{}} // each record has an id of 32 kB
-			}
-			if len(l.Acknowledged) == 0 {
-				return errors.New("no transaction was committed")
 			}
 			return l.Check(a, ids, readers)
 		}

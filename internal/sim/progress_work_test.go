@@ -99,8 +99,11 @@ func progressOfElection(t *testing.T, seed uint64, set Nuisance) {
 		old.Machine.Freeze()
 	}
 	// A round has a pre-vote and a vote, of up to two election timeouts each, and the candidate's write. Votes
-	// split by chance, so the bound allows many rounds. The winner then commits the first records of its epoch.
-	const rounds = 20
+	// split by chance, and often on slow disks. The winner then commits the first records of its epoch.
+	rounds := time.Duration(4)
+	if set.Has(SlowFsyncs) {
+		rounds = 20
+	}
 	round := 4*r.setting("controller.quorum.election.timeout.ms") + 2*r.Fsync
 	r.within(r.setting("controller.quorum.fetch.timeout.ms")+rounds*round+r.Cost(4, 12), func() bool {
 		return slices.ContainsFunc(r.Controllers(), func(m *Member) bool { return m != old && m.Running && m.Node.Controller().Active() })

@@ -66,7 +66,7 @@ const (
 	fastFsync, nearRoundTrip = 200 * time.Microsecond, time.Millisecond
 )
 
-// Afflict starts the nuisances, and returns when the cluster has fenced a broker that stays down.
+// Afflict starts the nuisances, and returns when their clients are at work and the cluster has fenced a broker that stays down.
 func (r *WorkloadRun) Afflict(set Nuisance) *Nuisances {
 	n := &Nuisances{Nuisance: set, Fsync: fastFsync, RoundTrip: nearRoundTrip, run: r}
 	if set.Has(MinorityDown) {
@@ -87,6 +87,7 @@ func (r *WorkloadRun) Afflict(set Nuisance) *Nuisances {
 	if set.Has(RestlessClient) {
 		r.Spawn("restless", n.rejoin)
 	}
+	r.RunUntil(time.Minute, n.areActive) // Within reports a nuisance that is not
 	return n
 }
 
@@ -121,19 +122,21 @@ func (n *Nuisances) Cost(roundTrips, fsyncs int) time.Duration {
 // nuisance has had no effect.
 func (n *Nuisances) Within(bound time.Duration, isDone func() bool) (took time.Duration, err error) {
 	r, began := n.run, n.run.Now()
-	for ; !isDone(); r.RunFor(10 * time.Millisecond) {
-		if r.Now()-began > bound {
-			return bound, fmt.Errorf("not done after %v, beside %v (fsyncs of %v, round trips of %v)", bound, n.Nuisance, n.Fsync, n.RoundTrip)
-		}
+	for !isDone() && r.Now()-began <= bound { // isDone may let time pass too
+		r.RunFor(10 * time.Millisecond)
 	}
 	took = r.Now() - began
-	isActive := func() bool {
-		return (!n.Has(TopicsComeAndGo) || n.TopicChanges > 1) && (!n.Has(RestlessClient) || n.Rejoins > 1)
+	if took > bound {
+		return took, fmt.Errorf("not done within %v, beside %v (fsyncs of %v, round trips of %v)", bound, n.Nuisance, n.Fsync, n.RoundTrip)
 	}
-	if !r.RunUntil(time.Minute, isActive) {
+	if !n.areActive() {
 		return took, fmt.Errorf("%v: only %d changes of topics and %d rejoins", n.Nuisance, n.TopicChanges, n.Rejoins)
 	}
 	return took, r.FirstFault()
+}
+
+func (n *Nuisances) areActive() bool {
+	return (!n.Has(TopicsComeAndGo) || n.TopicChanges > 1) && (!n.Has(RestlessClient) || n.Rejoins > 1)
 }
 
 func (n *Nuisances) changeTopics(a *Actor) {

@@ -47,7 +47,7 @@ func TestMarkerWaitsForAnOfflinePartition(t *testing.T) {
 	}
 }
 
-// No error means that the marker is written, or needless.
+// Whatever the error, the marker is sent again.
 func TestRefusedMarkerIsSentAgain(t *testing.T) {
 	for _, refusal := range []error{
 		kerr.NotLeaderOrFollower, kerr.UnknownTopicOrPartition, kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend, kerr.RequestTimedOut,
