@@ -58,6 +58,9 @@ func (c *cluster) limitReads(bytesPerSecond int) error {
 	if _, err := os.Stat(root); err != nil {
 		root, file = "/sys/fs/cgroup", "io.max"
 		format, unlimited = "%s rbps=%s", "max"
+		if err := os.WriteFile(filepath.Join(root, "cgroup.subtree_control"), []byte("+io"), 0); err != nil {
+			return fmt.Errorf("enable the io controller of cgroup v2, for which a container needs --cgroupns=host: %w", err)
+		}
 	}
 	group, err := os.MkdirTemp(root, "ottla-grid")
 	if err != nil {
