@@ -35,6 +35,8 @@ func (m *Manager) writeCleanerPoints(d *directory) error {
 // writeNewCleanerPoints writes that file if a pass has ended since the last call. The file lists all logs,
 // so one write follows a whole run of passes. If a crash comes first, the passes are only repeated.
 func (m *Manager) writeNewCleanerPoints(d *directory) error {
+	d.newCleanerPointsMu.Lock() // so that a shutdown waits for a write in progress
+	defer d.newCleanerPointsMu.Unlock()
 	if !d.hasNewCleanerPoints.Swap(false) {
 		return nil
 	}

@@ -45,6 +45,7 @@ type directory struct {
 	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
 	// hasNewCleanerPoints is set by each pass of the cleaner.
 	hasNewCleanerPoints atomic.Bool
+	newCleanerPointsMu  sync.Mutex // taken before checkpointMu
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
 	// marker must keep their old contents.
 	loaded atomic.Bool
