@@ -4,13 +4,18 @@ package clientsuites
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
 )
@@ -115,29 +120,45 @@ func (b *bed) launch(members []beside.Member, settings ...string) {
 	}
 }
 
+// commandWithin ends a command that hangs, while there is time to report it.
+const commandWithin = 30 * time.Minute
+
 // command returns a command that runs in the suite's directory, with the suite's environment.
 func (b *bed) command(line ...string) *exec.Cmd {
-	cmd := exec.CommandContext(b.t.Context(), line[0], line[1:]...)
+	ctx, cancel := context.WithTimeout(b.t.Context(), commandWithin)
+	b.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Dir = b.sources
 	cmd.Env = slices.Clone(b.env)
 	return cmd
 }
 
-// record runs a command, and returns its output, which it also keeps under a name. The output
-// tells of failures, so the exit code is only added to it.
-func (b *bed) record(name string, cmd *exec.Cmd) string {
+// record runs a command, and reads its results from its output, which it also keeps under a name.
+// A command that fails although none of its tests has counts as one more failed test.
+func (b *bed) record(name string, cmd *exec.Cmd, read func(out string) results) results {
 	file, err := os.CreateTemp(b.logs, name+"-*.out")
 	if err != nil {
-		b.t.Error(err)
-		return ""
+		return results{name: {fails, err.Error()}}
 	}
 	defer file.Close()
 	cmd.Stdout = file
 	cmd.Stderr = file
 	errRun := cmd.Run()
-	text, err := os.ReadFile(file.Name())
-	if err != nil {
-		b.t.Error(err)
+	out, err := os.ReadFile(file.Name())
+	all := read(string(out))
+	if err := errors.Join(errRun, err); err != nil && all.count(fails) == 0 {
+		all[name] = result{fails, fmt.Sprintf("%s\nThe process has ended with: %v", out, err)}
 	}
-	return fmt.Sprintf("%s\n%s has ended with: %v", text, name, errRun)
+	return all
+}
+
+// checkNodes fails for a node that has crashed, which its replicas can hide from the tests.
+func (b *bed) checkNodes() {
+	for _, n := range b.cluster.Nodes() {
+		log, err := os.ReadFile(n.Log)
+		b.must(err)
+		if strings.Contains(n.State(), "ended by itself") || regexp.MustCompile(`(?m)^(panic|fatal error):`).Match(log) {
+			b.t.Errorf("node %d has crashed:\n%s", n.ID, tail(string(log)))
+		}
+	}
 }

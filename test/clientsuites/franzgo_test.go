@@ -27,6 +27,6 @@ func franzGo(b *bed) runner {
 	return func(pattern string) results {
 		cmd := b.command(b.sources+"/suite.test", "-test.v", "-test.timeout=20m", "-test.parallel=8", "-test.run="+pattern)
 		cmd.Dir = filepath.Join(b.sources, "pkg", "kgo")
-		return goResults(b.record("suite", cmd))
+		return b.record("suite", cmd, goResults)
 	}
 }

@@ -16,12 +16,14 @@ func kafkaPython(b *bed) runner {
 
 func (b *bed) pytest(pattern string) results {
 	report := filepath.Join(b.logs, "report.xml")
-	out := b.record("suite", b.command("venv/bin/python", "-m", "pytest", "-p", "no:cacheprovider", "--junit-xml="+report, "-k", pattern, "test/integration"))
-	text, err := os.ReadFile(report)
-	if err != nil {
-		b.t.Fatalf("%v\n%s", err, tail(out))
-	}
-	var parsed junitReport
-	b.must(xml.Unmarshal(text, &parsed))
-	return parsed.results()
+	cmd := b.command("venv/bin/python", "-m", "pytest", "-p", "no:cacheprovider", "--junit-xml="+report, "-k", pattern, "test/integration")
+	return b.record("suite", cmd, func(out string) results {
+		text, err := os.ReadFile(report)
+		if err != nil {
+			b.t.Fatalf("%v\n%s", err, tail(out))
+		}
+		var parsed junitReport
+		b.must(xml.Unmarshal(text, &parsed))
+		return parsed.results()
+	})
 }

@@ -53,7 +53,7 @@ func (b *bed) runLibrdkafka(files []string) results {
 		cmd.Dir = filepath.Join(b.sources, "tests")
 		cmd.Env = append(cmd.Env, "RDKAFKA_TEST_CONF="+b.writeFile(number+".conf", settings))
 		running.Go(func() error {
-			found := librdkafkaResults(b.record(number, cmd))
+			found := b.record(number, cmd, librdkafkaResults)
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(all, found)

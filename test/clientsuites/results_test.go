@@ -32,6 +32,15 @@ type result struct {
 // results are by the name of the test.
 type results map[string]result
 
+func (all results) count(s status) (n int) {
+	for _, r := range all {
+		if r.status == s {
+			n++
+		}
+	}
+	return n
+}
+
 // goResults reads the output of go test -v. Subtests count as parts of their test, and a test without an end has failed.
 func goResults(out string) results {
 	all := results{}
@@ -58,6 +67,10 @@ func librdkafkaResults(out string) results {
 	statuses := map[string]status{" PASSED": passes, " SKIPPED": skipped}
 	for _, match := range regexp.MustCompile(`= (?:Running test|Test) (\d{4}_\w+)( PASSED| SKIPPED| FAILED|) =`).FindAllStringSubmatch(out, -1) {
 		all[match[1]] = result{cmp.Or(statuses[match[2]], fails), out}
+	}
+	// The runner can call a test passed that has gone on after a failure.
+	for _, match := range regexp.MustCompile(`### Test "(\d{4}_\w+)`).FindAllStringSubmatch(out, -1) {
+		all[match[1]] = result{fails, out}
 	}
 	return all
 }
@@ -88,8 +101,19 @@ func (r junitReport) results() results {
 	return all
 }
 
+// expectation is what testdata/failures.txt says of a test.
+type expectation struct {
+	status  status
+	message string // that the output of a failure must have
+}
+
+// explains reports whether a result is the known failure.
+func (e expectation) explains(r result) bool {
+	return r.status == fails && slices.Contains([]status{fails, races, varies}, e.status) && strings.Contains(r.detail, e.message)
+}
+
 // readList returns the expected results of a suite's tests in testdata/failures.txt, for the system under test.
-func readList(t *testing.T, suite string) map[string]status {
+func readList(t *testing.T, suite string) map[string]expectation {
 	column := 2
 	if *kafka {
 		column = 3
@@ -98,7 +122,7 @@ func readList(t *testing.T, suite string) map[string]status {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := map[string]status{}
+	list := map[string]expectation{}
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
 		if len(f) == 0 || strings.HasPrefix(line, "#") {
@@ -108,27 +132,30 @@ func readList(t *testing.T, suite string) map[string]status {
 			t.Fatalf("testdata/failures.txt: a line needs the suites, the test, two results and a reason: %s", line)
 		}
 		if slices.Contains(strings.Split(f[0], ","), suite) {
-			list[f[1]] = status(f[column])
+			_, quoted, _ := strings.Cut(line, `"`)
+			message, _, _ := strings.Cut(quoted, `"`)
+			list[f[1]] = expectation{status(f[column]), message}
 		}
 	}
 	return list
 }
 
 // judge fails for each test whose result is not the expected one, and for a run with too few tests.
-func judge(t *testing.T, s suite, list map[string]status, all results) {
-	counts := map[status]int{}
+func judge(t *testing.T, s suite, list map[string]expectation, all results) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		got, want := all[name], cmp.Or(list[name], passes)
-		counts[got.status]++
+		got, want := all[name], cmp.Or(list[name].status, passes)
 		switch {
-		case got.status == want, want == races && got.status == passes, want == varies && got.status != skipped:
+		case list[name].explains(got) && want != races:
+		case got.status == passes && slices.Contains([]status{passes, races, varies}, want):
+		case got.status == skipped && want == skipped:
 		case got.status == passes:
 			t.Errorf("%s passes: correct its line in testdata/failures.txt", name)
 		default:
-			t.Errorf("%s: got %q, want %q. The output ends:\n%s", name, got.status, want, tail(got.detail))
+			t.Errorf("%s %s, and the list expects: %s %s. The output ends:\n%s", name, got.status, want, list[name].message, tail(got.detail))
 		}
 	}
-	t.Logf("%s: %d tests ran, %d passed and %d failed; %d cannot run", s.name, counts[passes]+counts[fails], counts[passes], counts[fails], counts[skipped])
+	t.Logf("%s: %d tests ran, %d passed and %d failed; %d cannot run",
+		s.name, len(all)-all.count(skipped), all.count(passes), all.count(fails), all.count(skipped))
 	if *only != "" {
 		s.tests = 1
 		list = nil

@@ -42,7 +42,7 @@ func sarama(b *bed) runner {
 
 	return func(pattern string) results {
 		pattern = cmp.Or(pattern, b.testsIn("functional_*_test.go"))
-		return goResults(b.record("suite", b.command("./suite.test", "-test.v", "-test.timeout=30m", "-test.run="+pattern)))
+		return b.record("suite", b.command("./suite.test", "-test.v", "-test.timeout=25m", "-test.run="+pattern), goResults)
 	}
 }
 

@@ -73,15 +73,17 @@ const triesOfARace = 3
 
 func (s suite) runAndJudge(t *testing.T, sources string) {
 	list := readList(t, s.name)
-	run := s.start(newBed(t, s.name, sources))
+	b := newBed(t, s.name, sources)
+	run := s.start(b)
 	all := run(*only)
 	for name, want := range list {
-		for try := 1; want == races && all[name].status == fails && try < triesOfARace; try++ {
-			t.Logf("%s has failed, and runs again", name)
+		for try := 1; want.status == races && want.explains(all[name]) && try < triesOfARace; try++ {
+			t.Logf("%s runs again after its known failure: %s", name, want.message)
 			all[name] = run(name)[name]
 		}
 	}
 	judge(t, s, list, all)
+	b.checkNodes()
 }
 
 // prepare gets the servers, for which the namespaces have no network.

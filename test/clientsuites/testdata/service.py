@@ -33,6 +33,7 @@ class SpawnedService:
         print(self.log.read_text())
 
     def stop(self) -> None:
+        assert self.process.poll() is None, f"the node has crashed:\n{self.log.read_text()}"
         self.process.terminate()
         self.process.wait()
 
