@@ -49,9 +49,9 @@ func (b *bed) runLibrdkafka(files []string) results {
 		if login, ok := librdkafkaLogins[number]; ok {
 			settings = "bootstrap.servers=" + saslBootstrap + "\nsecurity.protocol=SASL_PLAINTEXT\n" + login
 		}
-		cmd := b.command("./test-runner", "-L", "-S", number)
+		cmd := b.command("./test-runner", "-L", "-S")
 		cmd.Dir = filepath.Join(b.sources, "tests")
-		cmd.Env = append(cmd.Env, "RDKAFKA_TEST_CONF="+b.writeFile(number+".conf", settings))
+		cmd.Env = append(cmd.Env, "TESTS="+number, "RDKAFKA_TEST_CONF="+b.writeFile(number+".conf", settings))
 		running.Go(func() error {
 			found := b.record(number, cmd, librdkafkaResults)
 			mu.Lock()
