@@ -50,7 +50,7 @@ func (p *Policy) CheckCreation(t Topic, settings map[string]string) error {
 func (p *Policy) CheckGrowth(t Topic) error {
 	if t.Name == remoteLogMetadata { // whose brokers go by the setting, and not by the topic
 		return refuse(t.Name, "tiered storage stops unless the topic has as many partitions as %s says, and loses its segments if both change; "+
-			"if the two differ, set that to the topic's count and restart the brokers", partitionSettings[t.Name])
+			"if the topic was created with another count and has never grown, set that to its count and restart the brokers", partitionSettings[t.Name])
 	}
 	if setting, isClusters := partitionSettings[t.Name]; isClusters {
 		return refuse(t.Name, "with %d partitions, the brokers would look for their stored state in the wrong ones, and lose it; "+

@@ -156,7 +156,7 @@ func (s *Shard) withLeader(fail func(error), use func(Leader)) {
 		l.Create(func(err error) { fail(cmp.Or(err, ErrCreating)) })
 	case len(t.Partitions) != l.Options.Partitions:
 		fail(fmt.Errorf("it has %d partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is %d; "+
-			"set that to the topic's count, and restart the broker", len(t.Partitions), l.Options.Partitions))
+			"if the topic has never grown, set that to its count and restart the broker", len(t.Partitions), l.Options.Partitions))
 	default:
 		p := t.Partition(s.index)
 		use(Leader{l.Cluster, l.Queue, catalog.PartitionID{Topic: Topic, TopicID: t.ID, Partition: s.index}, p.Leader, p.LeaderEpoch, -1})
