@@ -206,39 +206,6 @@ func TestCleanerWhileRunning(t *testing.T) {
 	}
 }
 
-// The checkpoint lists all logs, so it is written once after a run of passes, and not after each.
-func TestCleanerCheckpointFollowsARunOfPasses(t *testing.T) {
-	const interval = 5 * time.Minute // which the second log's pass outlasts
-	for name, end := range map[string]func(*compactingNode){
-		"the cleaner is idle": func(c *compactingNode) {
-			c.do(func() { c.m.Log(storage.TopicPartition{Topic: "b"}).PauseCleaning() })
-			c.w.RunFor(time.Minute)
-		},
-		"the interval has passed": func(c *compactingNode) { c.w.RunFor(interval - c.w.Now() + time.Second) },
-		"the node shuts down":     (*compactingNode).reopen,
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newCompactingNode(t, nil, func(o *logdir.ManagerOptions) {
-				o.Cleaner.MaxBytesPerSecond = 100
-				o.RecoveryPointInterval = interval
-				o.InitialDelay = new(interval)
-			})
-			a, b := c.log("a"), c.log("b")
-			c.fill(a, 10)
-			c.fill(b, 200)
-			c.w.RunUntil(time.Minute, func() bool { return a.CleanedOffset() > 0 && b.BeingCleaned() })
-			if got := c.checkpoint(); a.CleanedOffset() <= 0 || got != "" {
-				t.Fatalf("between two passes, the first log is compacted up to %d, and the checkpoint is %q", a.CleanedOffset(), got)
-			}
-			want := fmt.Sprintf("\na 0 %d\n", a.CleanedOffset())
-			end(c)
-			if got := c.checkpoint(); !strings.Contains(got, want) {
-				t.Errorf("the checkpoint is %q, and lacks %q", got, want)
-			}
-		})
-	}
-}
-
 // A loaded log is not compacted until its topic's settings are known.
 func TestCleanerWaitsForSettings(t *testing.T) {
 	c := newCompactingNode(t, nil, nil)
@@ -264,7 +231,7 @@ func TestCleanerTakesTheDirtiest(t *testing.T) {
 	c.w.RunFor(20 * time.Second)
 	c.fill(clean, 3)
 	c.fill(dirty, 20)
-	c.w.RunUntil(time.Minute, func() bool { return dirty.CleanedOffset() > 0 })
+	c.w.RunUntil(time.Minute, func() bool { return strings.Contains(c.checkpoint(), "dirty") })
 	if got := clean.CleanedOffset(); got == clean.Active().Base {
 		t.Errorf("the other one was cleaned before, up to %d", got)
 	}

@@ -94,10 +94,8 @@ type Host interface {
 	// PrepareCleaning is called before a log is compacted below offset. It flushes the log and
 	// checkpoints its recovery point.
 	PrepareCleaning(l *storage.Log, offset int64) error
-	// Cleaned is called after a pass, which has moved the log's cleaned offset.
+	// Cleaned checkpoints the cleaned offset of a log after a pass.
 	Cleaned(l *storage.Log)
-	// Idle is called when a thread finds no log to compact. It checkpoints the cleaned offsets that have moved.
-	Idle()
 }
 
 // New returns a cleaner that is not started. Closing the queue stops it.
@@ -189,9 +187,6 @@ func (c *Cleaner) cleanDirtiest(id int) {
 		return
 	}
 	selected := c.selectLog()
-	if selected.log == nil {
-		c.host.Idle()
-	}
 	if selected.log == nil && selected.held != nil {
 		c.awaitSettings(id, selected.held, o.Backoff)
 		return

@@ -32,17 +32,6 @@ func (m *Manager) writeCleanerPoints(d *directory) error {
 	})
 }
 
-// writeNewCleanerPoints writes that file if a pass has ended since the last call. The file lists all logs,
-// so one write follows a whole run of passes. If a crash comes first, the passes are only repeated.
-func (m *Manager) writeNewCleanerPoints(d *directory) error {
-	d.newCleanerPointsMu.Lock() // so that a shutdown waits for a write in progress
-	defer d.newCleanerPointsMu.Unlock()
-	if !d.hasNewCleanerPoints.Swap(false) {
-		return nil
-	}
-	return m.writeCleanerPoints(d)
-}
-
 // Uncleanable returns the partitions whose compaction has failed, sorted.
 func (m *Manager) Uncleanable() []storage.TopicPartition { return m.cleaner.Uncleanable() }
 
@@ -82,8 +71,8 @@ func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {
 
 func (h cleanerHost) Cleaned(l *storage.Log) {
 	if e := h.m.entry(l.TopicPartition()); e != nil {
-		e.dir.hasNewCleanerPoints.Store(true)
+		if err := h.m.writeCleanerPoints(e.dir); err != nil {
+			h.m.fail(e.dir, err)
+		}
 	}
 }
-
-func (h cleanerHost) Idle() { h.m.onDirectories(h.m.writeNewCleanerPoints)() }

@@ -43,9 +43,6 @@ type directory struct {
 
 	checkpointMu     sync.Mutex         // held while a checkpoint file is written
 	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
-	// hasNewCleanerPoints is set by each pass of the cleaner.
-	hasNewCleanerPoints atomic.Bool
-	newCleanerPointsMu  sync.Mutex // taken before checkpointMu
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
 	// marker must keep their old contents.
 	loaded atomic.Bool

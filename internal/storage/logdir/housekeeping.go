@@ -25,10 +25,7 @@ const (
 func (m *Manager) startHousekeeping() {
 	m.every("kafka-log-retention", m.opts.RetentionCheck, m.deleteOldSegments)
 	m.every("kafka-log-flusher", m.opts.FlushCheck, m.flushDue)
-	m.every("kafka-recovery-point-checkpoint", m.opts.RecoveryPointInterval, func() {
-		m.onDirectories(m.writeRecoveryPoints)()
-		m.onDirectories(m.writeNewCleanerPoints)() // for a cleaner that is never idle
-	})
+	m.every("kafka-recovery-point-checkpoint", m.opts.RecoveryPointInterval, m.onDirectories(m.writeRecoveryPoints))
 	m.every("kafka-log-start-offset-checkpoint", m.opts.LogStartInterval, m.onDirectories(m.writeLogStarts))
 	m.cleaner.Start()
 	m.every("producer-id-expiration", m.opts.ProducerCheck, m.expireProducers)
