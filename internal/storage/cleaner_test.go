@@ -363,6 +363,42 @@ func TestCleanerCheckpointGoesBack(t *testing.T) {
 	}
 }
 
+// An entry above the log end describes another log, such as the one that an older copy has replaced. It must be
+// gone before the log grows past it, even if the cleaner does not run.
+func TestALoadCorrectsTheCleanerCheckpoint(t *testing.T) {
+	tp := storage.TopicPartition{Topic: "t"}
+	m := newManaged(t, nil)
+	m.do(func() {
+		m.fill(m.create(tp, 1, 1), 10)
+		m.must(m.Log(tp).Flush())
+		m.must(m.node.Disk().WriteFile("/a/"+layout.CleanerCheckpoint, []byte("0\n1\nt 0 30\n"), 0o644))
+	})
+	m.again()
+	m.do(func() {
+		m.fill(m.Log(tp), 40)
+		m.must(m.Log(tp).Flush())
+	})
+	m.again()
+	if l := m.Log(tp); l.EndOffset() != 50 || l.CleanedOffset() != 0 || l.CompactionHistory().RemovedTo != 10 {
+		t.Errorf("the log ends at %d, is compacted to %d, and has the history %+v", l.EndOffset(), l.CleanedOffset(), l.CompactionHistory())
+	}
+}
+
+func TestCompactAgainFromReachesTheCheckpoint(t *testing.T) {
+	c := newCompactingNode(t, nil, nil)
+	l := c.log("t")
+	c.fill(l, 20)
+	c.w.RunFor(3 * time.Second)
+	c.do(func() {
+		if err := l.CompactAgainFrom(3); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.checkpoint(); got != "0\n1\nt 0 3\n" {
+			t.Errorf("the checkpoint is %q", got)
+		}
+	})
+}
+
 // With cleanup.policy=compact,delete, retention applies too.
 func TestCompactAndDelete(t *testing.T) {
 	c := newCompactingNode(t, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000"},

@@ -102,6 +102,8 @@ type directoryLoad struct {
 	visited atomic.Int32 // the number of subdirectories that have been looked at, with or without a log
 	strays  atomic.Int32 // the number of *-stray subdirectories
 
+	hasWrongCleanedOffset atomic.Bool // cleaner-offset-checkpoint must be rewritten
+
 	mu           sync.Mutex
 	err          error          // the first error; no further log is opened after it
 	unflushed    []*storage.Log // recovered logs that still need a flush
@@ -183,6 +185,11 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 	}
 	if err := m.writeRecoveryPoints(d); err != nil {
 		return err
+	}
+	if ld.hasWrongCleanedOffset.Load() {
+		if err := m.writeCleanerPoints(d); err != nil {
+			return err
+		}
 	}
 	if err := checkpoint.RemoveCleanShutdown(m.fsys, d.Path); err != nil {
 		return err
@@ -300,7 +307,9 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	}
 	l.SetHighWatermark(max(l.StartOffset(), ld.offsets.highWatermarks[tp]))
 	if compacted {
-		l.RestoreCleanedOffset(cleaned)
+		if err := ld.restoreCleanedOffset(l, cleaned); err != nil {
+			return nil, errors.Join(err, l.CloseFiles())
+		}
 	}
 	switch {
 	case ld.clean:
@@ -317,6 +326,15 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 		return l, ld.addFuture(l)
 	}
 	return l, m.add(l, ld.d, currentLog)
+}
+
+func (ld *directoryLoad) restoreCleanedOffset(l *storage.Log, offset int64) error {
+	if offset <= l.EndOffset() {
+		l.RestoreCleanedOffset(offset)
+		return nil
+	}
+	ld.hasWrongCleanedOffset.Store(true)
+	return l.RejectCleanedOffset(offset)
 }
 
 // flushPauseFactor is the pause after flushing a recovered log, as a multiple of that flush's
