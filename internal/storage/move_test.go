@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
@@ -140,6 +141,37 @@ func TestStaleCheckpointsDoNotApplyToANewLog(t *testing.T) {
 					nextLife, l.StartOffset(), l.HighWatermark(), l.EndOffset())
 			}
 		})
+	}
+}
+
+// The power fails right after the move of a compacted log, whose gaps must not count as holes.
+func TestACrashAfterAMoveFindsNoHoleInACompactedLog(t *testing.T) {
+	tp := storage.TopicPartition{Topic: "t"}
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(t))(tp.Topic)
+	settings.Own = map[string]string{"retention.ms": "-1", "internal.segment.bytes": "100"}
+	m := newManaged(t, nil)
+	var atCrash []byte
+	m.do(func() {
+		current := m.create(tp, 1, 1)
+		future, err := m.OpenFuture(tp, "/b", settings)
+		m.must(err)
+		for _, l := range []*storage.Log{current, future} {
+			for _, offset := range []int64{0, 10, 20} {
+				batch := someBatch(t, []byte("value"))
+				record.Batch(batch).SetBaseOffset(offset)
+				m.must(l.AppendAsFollower(batch))
+			}
+			m.must(l.ExtendCompactionHistory(storage.CompactionHistory{GapsTo: 20}))
+		}
+		_, err = m.Replace(tp)
+		m.must(err)
+		atCrash, _ = m.node.Disk().ReadFile("/b/" + layout.RecoveryPointCheckpoint)
+	})
+	m.must(m.node.Disk().WriteFile("/b/"+layout.RecoveryPointCheckpoint, atCrash, 0o644))
+	m.again()
+	l := m.Log(tp)
+	if hole, ok := l.PossibleHole(); ok || len(l.Segments()) != 3 {
+		t.Errorf("the log has %d segments, and a possible hole at %d: %t", len(l.Segments()), hole, ok)
 	}
 }
 

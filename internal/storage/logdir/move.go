@@ -128,9 +128,14 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if current == nil || future == nil {
 		return nil, fmt.Errorf("the source or target directory of the move of %s is offline: %w", tp, kerr.KafkaStorageError)
 	}
-	if err := future.log.Close(); err != nil { // this makes the copy durable before the old log is deleted
+	mayHaveGaps := current.log.CleanedOffset() >= 0 || current.log.CompactionHistory() != storage.CompactionHistory{}
+	if err := m.closeFuture(future, mayHaveGaps); err != nil {
 		m.fail(future.dir, err)
 		return current.log, nil
+	}
+	if mayHaveGaps {
+		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
+		defer future.dir.checkpointMu.Unlock()
 	}
 	r := replacement{m: m, old: current, end: future.log.EndOffset()}
 	m.unregister(tp, currentLog)
@@ -149,6 +154,16 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	m.removeLater(deletedPath)
 	m.queue.Post("checkpoints after a move", func() { m.checkpointMove(current.dir, future.dir) })
 	return l, nil
+}
+
+// closeFuture makes a copy durable before the old log is deleted. If the copy may have gaps, closeFuture also
+// checkpoints its recovery point, because recovery would take them for holes.
+func (m *Manager) closeFuture(future *entry, mayHaveGaps bool) error {
+	var err error
+	if mayHaveGaps {
+		err = m.prepareCleaning(future, future.log.EndOffset())
+	}
+	return errors.Join(err, future.log.Close())
 }
 
 // replacement opens the log that takes the place of old at the end of a move.
