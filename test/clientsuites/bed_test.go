@@ -3,7 +3,6 @@
 package clientsuites
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +38,7 @@ const hosts = `127.0.0.1 localhost %s
 `
 
 func newBed(t *testing.T, name, sources string) *bed {
-	b := &bed{t: t, sources: sources, logs: filepath.Join(cmp.Or(*keep, t.TempDir()), name)}
+	b := &bed{t: t, sources: sources, logs: filepath.Join(*keep, name)}
 	b.must(os.RemoveAll(b.logs))
 	b.must(os.MkdirAll(b.logs, 0o755))
 

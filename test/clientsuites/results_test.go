@@ -104,12 +104,12 @@ func (r junitReport) results() results {
 // expectation is what testdata/failures.txt says of a test.
 type expectation struct {
 	status  status
-	message string // that the output of a failure must have
+	message string // a regular expression that the output of a failure must match
 }
 
 // explains reports whether a result is the known failure.
 func (e expectation) explains(r result) bool {
-	return r.status == fails && slices.Contains([]status{fails, races, varies}, e.status) && strings.Contains(r.detail, e.message)
+	return r.status == fails && slices.Contains([]status{fails, races, varies}, e.status) && regexp.MustCompile(e.message).MatchString(r.detail)
 }
 
 // readList returns the expected results of a suite's tests in testdata/failures.txt, for the system under test.

@@ -52,6 +52,7 @@ func TestSuites(t *testing.T) {
 	sources := os.Getenv(sourcesVariable)
 	if sources == "" {
 		prepare(t)
+		keepResultsOfAFailure(t)
 	}
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
@@ -99,6 +100,25 @@ func prepare(t *testing.T) {
 		t.Fatal(err)
 	}
 	*binary = filepath.Join(dir, "ottla")
+}
+
+// keepResultsOfAFailure gives a run without -results a directory, and removes it unless the run fails.
+func keepResultsOfAFailure(t *testing.T) {
+	if *keep != "" {
+		return
+	}
+	dir, err := os.MkdirTemp("", "ottla-suites-") // it may outlive the test
+	if err != nil {
+		t.Fatal(err)
+	}
+	*keep = dir
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("The output of the suites and the nodes' logs are in %s", dir)
+		} else if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // runInNamespaces runs this subtest again in a process that can reach only its own loopback, and that no node outlives.
