@@ -384,19 +384,21 @@ func TestALoadCorrectsTheCleanerCheckpoint(t *testing.T) {
 	}
 }
 
-func TestCompactAgainFromReachesTheCheckpoint(t *testing.T) {
-	c := newCompactingNode(t, nil, nil)
-	l := c.log("t")
-	c.fill(l, 20)
-	c.w.RunFor(3 * time.Second)
-	c.do(func() {
-		if err := l.CompactAgainFrom(3); err != nil {
-			t.Fatal(err)
-		}
-		if got := c.checkpoint(); got != "0\n1\nt 0 3\n" {
-			t.Errorf("the checkpoint is %q", got)
-		}
+// Only the checkpoint says how far Kafka has compacted a log, and that must outlast a lower entry.
+func TestCompactAgainFromKeepsWhatKafkaRemoved(t *testing.T) {
+	tp := storage.TopicPartition{Topic: "t"}
+	m := newManaged(t, nil)
+	m.do(func() {
+		m.fill(m.create(tp, 1, 1), 40)
+		m.must(m.Log(tp).Flush())
+		m.must(m.node.Disk().WriteFile("/a/"+layout.CleanerCheckpoint, []byte("0\n1\nt 0 30\n"), 0o644))
 	})
+	m.again()
+	m.do(func() { m.must(m.Log(tp).CompactAgainFrom(3)) })
+	m.again()
+	if l := m.Log(tp); l.CleanedOffset() != 3 || l.CompactionHistory().RemovedTo != 30 {
+		t.Errorf("the log is compacted to %d, and has the history %+v", l.CleanedOffset(), l.CompactionHistory())
+	}
 }
 
 // With cleanup.policy=compact,delete, retention applies too.

@@ -133,17 +133,17 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 		m.fail(future.dir, err)
 		return current.log, nil
 	}
-	if mayHaveGaps {
-		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
-		defer future.dir.checkpointMu.Unlock()
-	}
 	r := replacement{m: m, old: current, end: future.log.EndOffset()}
 	m.unregister(tp, currentLog)
-	m.unregister(tp, futureLog)
 	deletedPath := filepath.Join(current.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
 	if err := current.log.MoveTo(deletedPath); err != nil {
 		m.fail(current.dir, err) // continue, because the future log has all the records
 	}
+	if mayHaveGaps {
+		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
+		defer future.dir.checkpointMu.Unlock()
+	}
+	m.unregister(tp, futureLog)
 	l, err := r.open(future.dir, future.log.Dir(), true /* clean */)
 	if err != nil {
 		m.fail(future.dir, err)
