@@ -30,7 +30,11 @@ func (b *Broker) DescribeLogDirs(
 			wanted[replica.TopicPartition{Topic: req.Topics[i].Topic, Partition: p}] = true
 		}
 	}
-	for _, d := range b.replicas.Directories() {
+	directories := b.replicas.Directories
+	if wanted != nil && len(wanted) == 0 { // as from ottla health, which wants only the space
+		directories = b.replicas.DirectoriesWithoutLogs
+	}
+	for _, d := range directories() {
 		r := protocol.NewDescribeLogDirsResponseDescribeLogDirsResult()
 		r.LogDir = d.Path
 		if d.Err != nil {

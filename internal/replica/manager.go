@@ -278,6 +278,9 @@ func (m *Manager) notHostedError(topic string, index int32) error {
 // Directories describes the log directories.
 func (m *Manager) Directories() []Directory { return m.logs.Directories() }
 
+// DirectoriesWithoutLogs describes the log directories, at a cost that does not grow with their logs.
+func (m *Manager) DirectoriesWithoutLogs() []Directory { return m.logs.DirectoriesWithoutLogs() }
+
 // isAlive reports whether a broker is registered and unfenced.
 func (m *Manager) isAlive(broker int32) bool {
 	b := m.img.Load().Cluster.Broker(broker)

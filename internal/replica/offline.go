@@ -79,7 +79,7 @@ func (m *Manager) reportIfLost(img *image.Image, p *Partition, assigned uuid.UUI
 		return
 	}
 	online := m.logs.DirectoryIDs()
-	if len(online) < len(m.logs.Directories()) && (assigned.Reserved() || slices.Contains(online, assigned)) &&
+	if len(online) < len(m.logs.DirectoriesWithoutLogs()) && (assigned.Reserved() || slices.Contains(online, assigned)) &&
 		!storage.TierUnavailable(m.cfg.Settings(img, p.Topic)) {
 		m.reportDirectory(p, uuid.DirLost, nil)
 	}

@@ -97,8 +97,22 @@ func (e lockedError) Error() string {
 	return fmt.Sprintf("log directory %s is in use: another process holds its %s file", e.path, layout.LockFile)
 }
 
-// Directories describes all directories.
+// Directories describes all directories, with their logs.
 func (m *Manager) Directories() []Directory {
+	out := m.DirectoriesWithoutLogs()
+	for i, d := range m.dirs {
+		if out[i].Err != nil {
+			continue
+		}
+		for _, l := range m.logsIn(d) {
+			out[i].Logs = append(out[i].Logs, m.describe(l))
+		}
+	}
+	return out
+}
+
+// DirectoriesWithoutLogs describes all directories, at a cost that does not grow with their logs.
+func (m *Manager) DirectoriesWithoutLogs() []Directory {
 	out := make([]Directory, len(m.dirs))
 	for i, d := range m.dirs {
 		out[i] = Directory{Path: d.Path, ID: d.ID, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}
@@ -108,9 +122,6 @@ func (m *Manager) Directories() []Directory {
 		if total, usable, err := m.fsys.Usage(d.Path); err == nil {
 			out[i].Total, out[i].Usable = total, usable
 			out[i].Full = m.opts.Space.Volume(d.Path).IsFullAt(total, usable)
-		}
-		for _, l := range m.logsIn(d) {
-			out[i].Logs = append(out[i].Logs, m.describe(l))
 		}
 	}
 	return out
