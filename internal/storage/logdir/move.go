@@ -139,12 +139,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if err := current.log.MoveTo(deletedPath); err != nil {
 		m.fail(current.dir, err) // continue, because the future log has all the records
 	}
-	if mayHaveGaps {
-		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
-		defer future.dir.checkpointMu.Unlock()
-	}
-	m.unregister(tp, futureLog)
-	l, err := r.open(future.dir, future.log.Dir(), true /* clean */)
+	l, err := r.openFuture(future, mayHaveGaps)
 	if err != nil {
 		m.fail(future.dir, err)
 		l, err = r.open(current.dir, current.log.Dir(), false /* clean */)
@@ -171,6 +166,16 @@ type replacement struct {
 	m   *Manager
 	old *entry
 	end int64 // the log end offset
+}
+
+// openFuture makes the closed future log the current one.
+func (r *replacement) openFuture(future *entry, mayHaveGaps bool) (*storage.Log, error) {
+	if mayHaveGaps {
+		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
+		defer future.dir.checkpointMu.Unlock()
+	}
+	r.m.unregister(future.log.TopicPartition(), futureLog)
+	return r.open(future.dir, future.log.Dir(), true /* clean */)
 }
 
 // open renames subdir to the partition's regular directory name, opens it as the current log, and
