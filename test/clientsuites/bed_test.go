@@ -38,9 +38,11 @@ const hosts = `127.0.0.1 localhost %s
 `
 
 func newBed(t *testing.T, name, sources string) *bed {
-	b := &bed{t: t, sources: sources, logs: filepath.Join(*keep, name)}
-	b.must(os.RemoveAll(b.logs))
-	b.must(os.MkdirAll(b.logs, 0o755))
+	b := &bed{t: t, sources: sources}
+	b.must(os.MkdirAll(*keep, 0o755))
+	logs, err := os.MkdirTemp(*keep, name+"-")
+	b.must(err)
+	b.logs = logs
 
 	hostname, err := os.Hostname()
 	b.must(err)

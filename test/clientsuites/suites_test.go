@@ -4,6 +4,7 @@ package clientsuites
 
 import (
 	"flag"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,6 +54,8 @@ func TestSuites(t *testing.T) {
 	if sources == "" {
 		prepare(t)
 		keepResultsOfAFailure(t)
+		makeAbsolute(t, binary)
+		makeAbsolute(t, keep)
 	}
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
@@ -80,7 +83,10 @@ func (s suite) runAndJudge(t *testing.T, sources string) {
 	for name, want := range list {
 		for try := 1; want.status == races && want.explains(all[name]) && try < triesOfARace; try++ {
 			t.Logf("%s runs again after its known failure: %s", name, want.message)
-			all[name] = run(name)[name]
+			again := run(name)
+			all[name] = again[name]
+			maps.DeleteFunc(again, func(_ string, r result) bool { return r.status != fails })
+			maps.Copy(all, again) // such as a crash after the test has passed
 		}
 	}
 	judge(t, s, list, all)
@@ -119,6 +125,18 @@ func keepResultsOfAFailure(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// makeAbsolute keeps a flag's path valid in the directories of the suites.
+func makeAbsolute(t *testing.T, path *string) {
+	if *path == "" {
+		return
+	}
+	absolute, err := filepath.Abs(*path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	*path = absolute
 }
 
 // runInNamespaces runs this subtest again in a process that can reach only its own loopback, and that no node outlives.
