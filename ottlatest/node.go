@@ -38,7 +38,6 @@ func (n *Node) newEnv(o real.Options) env.Env {
 	n.frozen = false // Freeze and HangDisk may have been called on the stopped node
 	n.badDisk = false
 	n.life = process.New(o, process.Options{
-		NoFsync:   n.c.memory != nil,
 		InBubble:  n.c.inBubble,
 		Intercept: func(s process.Socket) process.Interceptor { return n.c.rules.Intercept(s, n.n.TopicName) },
 	})

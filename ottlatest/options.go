@@ -53,7 +53,7 @@ func Controllers(n int) Option { return func(o *options) { o.controllers = n } }
 
 // InMemory replaces TCP with a network inside the process, so the cluster opens no port. Clients
 // must connect through [Cluster.DialContext]. The option is required inside a [testing/synctest]
-// bubble, and also works outside. The nodes still write to a temporary directory, but skip fsync.
+// bubble, and also works outside. The nodes still write to a temporary directory.
 func InMemory() Option { return func(o *options) { o.inMemory = true } }
 
 // Topic creates a topic at startup, with up to three replicas.

@@ -131,7 +131,7 @@ func (c *Cluster) format(o options) (err error) {
 		c.memory = new(memnet.Network)
 	}
 	c.c, err = cluster.New(cluster.Options{
-		Dir: c.dir, Brokers: o.brokers, Controllers: o.controllers,
+		Dir: c.dir, IsTemporary: true, Brokers: o.brokers, Controllers: o.controllers,
 		Memory: c.memory, Security: o.security, Settings: o.settings,
 		Logger:  func(n *cluster.Node) *slog.Logger { return c.log.With("node", n.ID) },
 		Env:     func(n *cluster.Node, o real.Options) env.Env { return c.findNode(n.ID).newEnv(o) },

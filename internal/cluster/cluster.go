@@ -32,9 +32,11 @@ type Options struct {
 	// RequirePort refuses existing nodes that have another Port.
 	RequirePort bool
 	Remote      Remote
-	// Memory, if set, replaces TCP and Port. Such a cluster cannot outlive its process, so it is
-	// formatted without fsync.
+	// Memory, if set, replaces TCP and Port.
 	Memory *memnet.Network
+	// IsTemporary says that Dir is deleted after Close, so the nodes skip every fsync. A node cannot tell,
+	// because its writes survive a kill anyway.
+	IsTemporary bool
 	// Settings go into the server.properties of each node, and win over what stands there by itself.
 	// For existing nodes they last until Close.
 	Settings []Setting
@@ -88,7 +90,7 @@ func New(o Options) (*Cluster, error) {
 	if c.shape(); o.Lab {
 		c.lab = newLab(c)
 	}
-	e := process.New(real.Options{}, process.Options{NoFsync: o.Memory != nil})
+	e := process.New(real.Options{NoFsync: o.IsTemporary}, process.Options{})
 	found, err := c.find(e.FS())
 	if err == nil && !found {
 		err = c.create(e)

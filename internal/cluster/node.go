@@ -96,6 +96,7 @@ func (n *Node) launch() (wait func() error) {
 // open begins a life.
 func (n *Node) open(report func(error)) (*life, error) {
 	o := n.c.EnvOptions()
+	o.NoFsync = n.c.o.IsTemporary
 	if n.c.o.Logger != nil {
 		o.Logger = slog.New(mutingHandler{n.c.o.Logger(n).Handler(), &n.c.isMuted})
 	}

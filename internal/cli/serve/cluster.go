@@ -28,7 +28,7 @@ func NewCluster(s *command.Streams) *cobra.Command {
 		Long: `Run several brokers and controllers in one process until it gets SIGTERM or ctrl-C. They are real nodes that replicate over
 loopback connections; clients and tools find the first broker at localhost:9092.
 
-Without --data, the data is deleted on exit. With it, each node has a directory there for its server.properties, its log and
+Without --data, the data is deleted on exit, and never fsynced. With it, each node has a directory there for its server.properties, its log and
 its data, and the next run reuses them and their ports. Broker ids start at 1, and controller ids at 101.
 
 The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its lab page kills, freezes and isolates nodes.`,
@@ -105,6 +105,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	defer surviveSignals(s.Err)()
 	began := time.Now()
 	kept := o.Dir != ""
+	o.IsTemporary = !kept
 	if !kept {
 		if o.Dir, err = os.MkdirTemp("", "ottla-cluster-"); err != nil {
 			return clusterError(fmt.Errorf("create a temporary directory: %w", err))

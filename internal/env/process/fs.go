@@ -44,14 +44,6 @@ func (e *Env) ifAlive(fn func() error) error {
 	return fn()
 }
 
-// fsync is ifAlive for an fsync, which Options.NoFsync skips.
-func (e *Env) fsync(fn func() error) error {
-	if e.opts.NoFsync {
-		fn = func() error { return nil }
-	}
-	return e.ifAlive(fn)
-}
-
 func (f *fileSystem) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 	if !f.e.gate.awaitThaw() || flag&(os.O_CREATE|os.O_TRUNC) != 0 && !f.e.gate.awaitWritable() {
 		return nil, ErrKilled
@@ -87,7 +79,7 @@ func (f *fileSystem) Rename(oldName, newName string) error {
 }
 
 func (f *fileSystem) SyncDir(name string) error {
-	return f.e.fsync(func() error { return f.FS.SyncDir(name) })
+	return f.e.ifAlive(func() error { return f.FS.SyncDir(name) })
 }
 
 func (f *fileSystem) Lock(name string) (io.Closer, error) {
@@ -144,7 +136,7 @@ func (f *file) Reserve(from, to int64) {
 	}
 }
 
-func (f *file) Sync() error { return f.e.fsync(f.File.Sync) }
+func (f *file) Sync() error { return f.e.ifAlive(f.File.Sync) }
 
 func (f *file) Close() error {
 	f.e.untrack(f.File)

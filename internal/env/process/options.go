@@ -4,8 +4,6 @@ import "github.com/ottla-io/ottla/internal/env"
 
 // Options adapt an Env to a test.
 type Options struct {
-	// NoFsync skips every fsync. A node cannot tell, because its writes survive Kill anyway.
-	NoFsync bool
 	// InBubble must be set inside a testing/synctest bubble; see bubble.go.
 	InBubble bool
 	// Intercept, if set, returns the Interceptor of each accepted connection.

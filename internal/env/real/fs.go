@@ -14,7 +14,10 @@ import (
 )
 
 // osFS is the operating system's file system.
-type osFS struct{ disks *disks }
+type osFS struct {
+	disks   *disks
+	noFsync bool
+}
 
 func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 	d := o.disks.of(name)
@@ -27,7 +30,7 @@ func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	open := &sharedFile{File: f, fd: int(f.Fd()), disk: d}
+	open := &sharedFile{File: f, fd: int(f.Fd()), disk: d, noFsync: o.noFsync}
 	d.identify.Do(func() {
 		d.writesBlockReads.Store(d != &unlimited && writesBlockReads(open.fd))
 		d.canProbe.Store(d != &unlimited && supportsProbe(open.fd))
@@ -74,6 +77,9 @@ func (o osFS) Stat(name string) (fs.FileInfo, error) {
 }
 
 func (o osFS) SyncDir(name string) error {
+	if o.noFsync {
+		return nil
+	}
 	defer o.disks.of(name).syncs.take().release()
 	d, err := os.Open(name)
 	if err != nil {
@@ -128,6 +134,7 @@ type sharedFile struct {
 	*os.File
 	fd      int
 	disk    *disk
+	noFsync bool
 	byClass [env.ConsumerReadIfCached + 1]osFile
 	// The position and the time of the latest write. The time is 0 before the first.
 	writtenFrom, writtenAt atomic.Int64
@@ -181,6 +188,9 @@ func (f *osFile) Truncate(size int64) error {
 }
 
 func (f *osFile) Sync() error {
+	if f.noFsync {
+		return nil
+	}
 	defer f.disk.syncs.take().release()
 	return datasync(f)
 }

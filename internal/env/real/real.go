@@ -43,6 +43,8 @@ type Options struct {
 	StoreAuthorities []*x509.Certificate
 	// InBubble must be set inside a testing/synctest bubble; see startTimer.
 	InBubble bool
+	// NoFsync skips every fsync. It is for a node whose files are deleted when its process ends.
+	NoFsync bool
 }
 
 // Env implements env.Env.
@@ -55,6 +57,7 @@ type Env struct {
 
 	storeAuthorities []*x509.Certificate
 	inBubble         bool
+	noFsync          bool
 
 	directWrites atomic.Int32 // writes by Uncork since the last frame arrived; see maxDirectWrites
 }
@@ -64,6 +67,7 @@ var _ env.Env = (*Env)(nil)
 // New creates the environment of one node.
 func New(o Options) *Env {
 	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic, storeAuthorities: o.StoreAuthorities, inBubble: o.InBubble}
+	e.noFsync = o.NoFsync
 	if e.logger == nil {
 		e.logger = slog.Default()
 	}
@@ -91,7 +95,7 @@ func (e *Env) Monotonic() time.Duration { return time.Since(e.start) }
 func (e *Env) Logger() *slog.Logger { return e.logger }
 
 // FS is the operating system's file system.
-func (e *Env) FS() env.FS { return osFS{&e.disks} }
+func (e *Env) FS() env.FS { return osFS{&e.disks, e.noFsync} }
 
 // Net returns the operating system's TCP network.
 func (e *Env) Net() env.Network { return e.net }
