@@ -15,11 +15,12 @@ type txnMarker = protocol.WriteTxnMarkersRequestWritableTxnMarker
 
 // WriteTxnMarkers handles API key 27, versions 1–2. v2 adds the transaction version (KIP-1228).
 // Transaction coordinators send it, as do administrators who abort a hanging transaction. It
-// appends a marker to each partition and waits for the ISR. Markers for __consumer_offsets go
-// through the group coordinator.
+// appends a marker to each partition and waits for the ISR. An abort marker then also waits for this
+// broker's fsync. Markers for __consumer_offsets go through the group coordinator.
 //
 // Errors by partition: UNKNOWN_TOPIC_OR_PARTITION (no replica here), NOT_LEADER_OR_FOLLOWER,
-// NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, REQUEST_TIMED_OUT.
+// NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, REQUEST_TIMED_OUT,
+// KAFKA_STORAGE_ERROR.
 func (b *Broker) WriteTxnMarkers(
 	ctx *rpc.Context, req *protocol.WriteTxnMarkersRequest, respond func(*protocol.WriteTxnMarkersResponse),
 ) {
@@ -64,6 +65,22 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 		done(kerr.UnknownServerError) // as in Kafka, which fails to build such a batch
 		return
 	}
+	if m.TransactionResult {
+		b.appendMarker(m, partition, done)
+		return
+	}
+	b.appendMarker(m, partition, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		b.coordinators.FlushAbort(partition, done)
+	})
+}
+
+// appendMarker calls done when the marker is committed.
+func (b *Broker) appendMarker(m *txnMarker, partition *replica.Partition, done func(error)) {
+	tp := replica.TopicPartition{Topic: partition.Topic, Partition: partition.Index}
 	end := record.EndTxn{Commit: m.TransactionResult, CoordinatorEpoch: m.CoordinatorEpoch}
 	options := replica.AppendOptions{Origin: replica.FromCoordinator, TransactionVersion: int16(m.TransactionVersion)}
 	if tp.Topic == group.OffsetsTopic {

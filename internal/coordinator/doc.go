@@ -12,6 +12,7 @@
 //
 // A shard appends its open batch after the events that are already queued, so that their writes share
 // it (write.go). A high watermark counts only while the broker leads in the shard's epoch (shard.go).
+// An event may also wait until its records are on this node's disk (durability.go).
 // Mass deletions are split into batches below max.message.bytes.
 //
 // Sources: KIP-848 (section on the new group coordinator), KIP-447 (fetching waits for pending offsets).

@@ -21,6 +21,12 @@ type Log interface {
 	// Writable is the error that an append in leaderEpoch would fail with now, whatever its batch.
 	Writable(leaderEpoch int32) error
 
+	// DurableEnd is the offset below which all records survive a power cut of this node.
+	DurableEnd() int64
+
+	// FlushTo blocks until DurableEnd has reached end, without blocking appends. Only a job of env.Go may call it.
+	FlushTo(end int64) error
+
 	// MaxBatchBytes is the size of the largest batch that the partition accepts.
 	MaxBatchBytes() int
 

@@ -103,6 +103,7 @@ func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	}
 	sh.highWatermark.Store(-1)
 	sh.expiry = sh.NewTimer("commit timeout", sh.expire)
+	sh.durability.expiry = sh.NewTimer("fsync timeout", sh.expireDurabilityWaits)
 	sh.linger = sh.NewTimer("append linger", sh.flush)
 	sh.discard = func(reload bool) { r.discard(sh, reload) }
 	sh.enqueue = func(name string, fn func(), refuse func(error)) { r.Do(partition, name, func(S) { fn() }, refuse) }

@@ -72,6 +72,8 @@ type Shard struct {
 	deferred []waiting // offsets and deadlines do not fall
 	expiry   *Timer    // due no later than deferred[0]; left running when nobody waits
 
+	durability durability
+
 	highWatermark atomic.Int64 // the newest told
 	told          atomic.Bool  // an event that will read highWatermark is queued
 	removeWatch   func()
@@ -111,6 +113,9 @@ func (sh *Shard) NewTimer(name string, fn func()) *Timer {
 
 // Backlog is how many events wait on the shard's queue.
 func (sh *Shard) Backlog() int { return sh.queue.Len() }
+
+// WrittenEnd is the offset after the last record that the state has replayed.
+func (sh *Shard) WrittenEnd() int64 { return sh.written }
 
 // Epoch is the leader epoch of the partition: the coordinator epoch.
 func (sh *Shard) Epoch() int32 { return sh.epoch }
@@ -226,6 +231,8 @@ func (sh *Shard) unload() {
 	for len(sh.deferred) > 0 {
 		sh.pop()(kerr.NotCoordinator)
 	}
+	sh.endDurabilityWaits(kerr.NotCoordinator, func(waiting) bool { return true })
+	sh.durability.expiry.Stop()
 	sh.expiry.Stop()
 	sh.stopCharging()
 	sh.logger.Debug("Unloaded coordinator state", "leaderEpoch", sh.epoch)

@@ -120,6 +120,7 @@ func (sh *Shard) flush() {
 	}
 	sh.batchOpen = false
 	sh.linger.Stop()
+	sh.fsyncIfWanted()
 }
 
 // leads reports whether this node still leads the partition in the shard's epoch.

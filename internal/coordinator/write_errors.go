@@ -10,7 +10,10 @@ import (
 
 const errorLogInterval = time.Minute
 
-var errCommitTimeout = errors.New("the in-sync replicas did not acknowledge the write in time")
+var (
+	errCommitTimeout = errors.New("the in-sync replicas did not acknowledge the write in time")
+	errFsyncTimeout  = errors.New("this broker's disk did not fsync the write in time")
+)
 
 // noteWriteError counts a write that the partition refused or did not commit, and logs one a minute.
 // A change of leader is no outage.

@@ -30,6 +30,23 @@ type peers struct {
 type peerKey struct {
 	broker int32
 	api    int16
+	lane   lane
+}
+
+// lane separates the requests of one API.
+type lane int8
+
+const (
+	mainLane  lane = iota
+	abortLane      // abort markers, whose fsyncs must not delay the responses to commit markers
+)
+
+// laneOf returns the lane of a request. A coordinator never mixes commit and abort markers.
+func laneOf(req protocol.Request) lane {
+	if r, ok := req.(*protocol.WriteTxnMarkersRequest); ok && len(r.Markers) > 0 && !r.Markers[0].TransactionResult {
+		return abortLane
+	}
+	return mainLane
 }
 
 // peer returns the client for one API of a broker, and creates it on first use. It returns nil if
@@ -77,7 +94,7 @@ func (h *Host) closePeers(shutdown bool) {
 	h.peers.mu.Lock()
 	h.peers.closed = h.peers.closed || shutdown
 	for _, key := range slices.SortedFunc(maps.Keys(h.peers.clients), func(x, y peerKey) int {
-		return cmp.Or(cmp.Compare(x.broker, y.broker), cmp.Compare(x.api, y.api))
+		return cmp.Or(cmp.Compare(x.broker, y.broker), cmp.Compare(x.api, y.api), cmp.Compare(x.lane, y.lane))
 	}) {
 		if c := h.peers.clients[key]; shutdown || c.Addr() == "" {
 			toClose = append(toClose, c)
@@ -97,7 +114,7 @@ func (h *Host) Send(broker int32, req protocol.Request, version int16, done func
 		h.writeTxnMarkers(nil, markers, func(resp *protocol.WriteTxnMarkersResponse) { done(resp, nil) })
 		return
 	}
-	c := h.peer(peerKey{broker, req.APIKey()})
+	c := h.peer(peerKey{broker, req.APIKey(), laneOf(req)})
 	if c == nil {
 		done(nil, kerr.BrokerNotAvailable)
 		return

@@ -45,6 +45,9 @@ type Log struct {
 	batches  []record.Batch
 	end      int64
 	high     int64
+	durable  int64
+	fsyncs   int
+	fsyncErr error
 	hold     bool
 	refusal  error
 	watchers map[int]func(int64)
@@ -114,6 +117,41 @@ func (l *Log) Writable(int32) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.refusal
+}
+
+// DurableEnd is where the log ended at the last successful FlushTo.
+func (l *Log) DurableEnd() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.durable
+}
+
+// FlushTo makes the whole log durable, unless it is durable up to end already.
+func (l *Log) FlushTo(end int64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.durable >= end {
+		return nil
+	}
+	l.fsyncs++
+	if l.fsyncErr == nil {
+		l.durable = l.end
+	}
+	return l.fsyncErr
+}
+
+// Fsyncs counts the calls of FlushTo that had something to do.
+func (l *Log) Fsyncs() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.fsyncs
+}
+
+// FailFsyncs has FlushTo fail with err, or succeed again if it is nil.
+func (l *Log) FailFsyncs(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fsyncErr = err
 }
 
 // MaxBatchBytes is the default of max.message.bytes.
@@ -197,5 +235,6 @@ func (l *Log) Lose() bool {
 		l.batches = l.batches[:len(l.batches)-1]
 	}
 	l.end = l.high
+	l.durable = min(l.durable, l.end)
 	return lost
 }

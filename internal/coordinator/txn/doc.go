@@ -7,7 +7,8 @@
 // shard.go runs it on the partition's queue.
 //
 // Never sends a marker before the decision is committed, and never changes a decision. Never
-// responds before the state that the response rests on is committed.
+// responds before the state that the response rests on is committed. A partition's joining, an abort
+// and a new epoch must also be on this node's disk; a commit never waits for that (durability.go).
 //
 // A marker invalidates a verification that is still running for its producer (package
 // storage/producer), so a late write cannot reopen the transaction.

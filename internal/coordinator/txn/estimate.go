@@ -24,7 +24,7 @@ func (e *Estimate) Replay(key, value []byte) error {
 	if err := k.Decode(fields, 0); err != nil {
 		return err
 	}
-	err = e.transactions.replay(k.TransactionalId, value)
+	err = e.transactions.replay(0, k.TransactionalId, value)
 	if errors.Is(err, wire.ErrUnsupportedVersion) {
 		return nil
 	}

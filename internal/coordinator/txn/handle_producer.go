@@ -147,7 +147,7 @@ func (s *Service) AddOffsetsToTxn(ctx *rpc.Context, req *protocol.AddOffsetsToTx
 
 // EndTxn (26), versions 0-5: v2 PRODUCER_FENCED, v5 bumps the epoch and returns it (KIP-890).
 //
-// Path: the decision is committed → respond; the markers follow.
+// Path: the decision is committed, and durable if it is an abort → respond; the markers follow.
 // Errors in order: INVALID_REQUEST, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
 // INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS.
 func (s *Service) EndTxn(ctx *rpc.Context, req *protocol.EndTxnRequest, respond func(*protocol.EndTxnResponse)) {

@@ -19,6 +19,7 @@ const (
 // Markers take a round trip and a replicated write, so about twice as long as the commit of their
 // decision. They are overdue after markerPatience times that commit, or after maxMarkerPatience. A request
 // that waits for them delays the later responses of its connection, so it must not wait much longer.
+// The fsyncs of an abort therefore earn no extra patience.
 const (
 	markerPatience    = 3
 	maxMarkerPatience = 500 * time.Millisecond
@@ -55,9 +56,26 @@ func (c *completion) awaitDecision() {
 		case err == nil:
 			now := c.shard.svc.env.Monotonic()
 			c.overdueAt = now + min(markerPatience*(now-c.decidedAt), maxMarkerPatience)
-			c.send(c.decided.partitions, minRetryDelay)
+			c.awaitDisk()
 		case c.shard.rt.Active():
 			c.awaitDecision()
+		}
+	})
+}
+
+// awaitDisk sends the markers, those of an abort only once the decision is durable. Otherwise a power cut
+// could leave the transaction aborted in some partitions, and free to commit in the others.
+func (c *completion) awaitDisk() {
+	if c.decided.status.committed() {
+		c.send(c.decided.partitions, minRetryDelay)
+		return
+	}
+	c.shard.rt.WhenDurable(c.decided.recordEnd, func(err error) {
+		switch {
+		case err == nil:
+			c.send(c.decided.partitions, minRetryDelay)
+		case c.shard.rt.Active():
+			c.shard.rt.NewTimer("retry fsync", c.awaitDisk).Reset(maxRetryDelay)
 		}
 	})
 }
@@ -165,13 +183,15 @@ type markerWrite struct {
 }
 
 func (s *Service) writeMarker(broker int32, w *markerWrite) {
-	switch broker {
-	case -1:
+	switch {
+	case broker == -1:
 		w.done(nil)
-	case s.cfg.NodeID: // a function call, which has no reason to wait for others
+	case broker == s.cfg.NodeID: // a function call, which has no reason to wait for others
 		s.sendMarkers(broker, []*markerWrite{w}, func() {})
+	case w.marker.TransactionResult:
+		s.commitMarkers.Add(broker, w)
 	default:
-		s.markers.Add(broker, w)
+		s.abortMarkers.Add(broker, w)
 	}
 }
 

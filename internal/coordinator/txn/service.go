@@ -75,8 +75,9 @@ type Service struct {
 	cfg         Config
 	cluster     Cluster
 	runtime     *coordinator.Runtime[*shard]
-	markers     coordinator.Outbox[int64, *markerWrite]
 	enlistments coordinator.Outbox[string, *enlistCall]
+	// Abort markers wait for fsyncs, so they share no request with commit markers.
+	commitMarkers, abortMarkers coordinator.Outbox[int64, *markerWrite]
 
 	refusedPatterns *rpc.RejectionLog
 }
@@ -90,8 +91,10 @@ func NewService(e env.Env, cfg Config, cluster Cluster, logs coordinator.Logs) *
 		Name: "TransactionCoordinator", Topic: StateTopic, CommitTimeout: cfg.CommitTimeout, LoadBufferSize: cfg.LoadBufferSize,
 		Budget: cfg.Budget,
 	}, logs, s.newShard)
-	s.markers = coordinator.Outbox[int64, *markerWrite]{
-		Env: e, Key: func(w *markerWrite) int64 { return w.marker.ProducerId }, Send: s.sendMarkers, MayPipeline: cluster.MayPipeline,
+	for _, outbox := range []*coordinator.Outbox[int64, *markerWrite]{&s.commitMarkers, &s.abortMarkers} {
+		*outbox = coordinator.Outbox[int64, *markerWrite]{
+			Env: e, Key: func(w *markerWrite) int64 { return w.marker.ProducerId }, Send: s.sendMarkers, MayPipeline: cluster.MayPipeline,
+		}
 	}
 	s.enlistments = coordinator.Outbox[string, *enlistCall]{
 		Env: e, Key: func(c *enlistCall) string { return c.TransactionalID }, Send: s.sendEnlistments, MayPipeline: cluster.MayPipeline,
@@ -115,7 +118,7 @@ func (s *Service) partitionOf(id string) int32 {
 }
 
 // run runs a transition on the shard of a transactional id. done gets the state after it, once that
-// is committed. from is nil for a transition that cannot add state.
+// is committed and, if need be, durable. from is nil for a transition that cannot add state.
 func (s *Service) run(name, id string, from budget.Requester, step transition, done func(transaction, error)) {
 	if id == "" {
 		done(unused, kerr.InvalidRequest)

@@ -34,7 +34,7 @@ func (s *Service) newShard(rt *coordinator.Shard) *shard {
 }
 
 // Replay implements coordinator.State.
-func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
+func (s *shard) Replay(offset, _ int64, _ int16, key, value []byte) error {
 	var k protocol.TransactionLogKey
 	recordType, fields, err := coordinator.SplitKey(key)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *shard) Replay(_, _ int64, _ int16, key, value []byte) error {
 	if err := k.Decode(fields, 0); err != nil {
 		return err
 	}
-	err = s.transactions.replay(k.TransactionalId, value)
+	err = s.transactions.replay(offset, k.TransactionalId, value)
 	if errors.Is(err, wire.ErrUnsupportedVersion) {
 		s.rt.Logger().Warn("Forgot a transactional id whose state a later release has written; its producer must start again, "+
 			"and ottla transactions find-hanging shows what it has left open", "transactionalId", k.TransactionalId, "error", err)
@@ -127,7 +127,7 @@ func (s *shard) run(op *operation) {
 		}
 		t = s.transactions.get(op.id)
 	}
-	s.rt.WhenCommitted(func(err error) { op.done(t, cmp.Or(err, result)) })
+	s.whenSafe(s.durableEndFor(t, next != nil && ok, result), func(err error) { op.done(t, cmp.Or(err, result)) })
 }
 
 func (s *shard) runWithNewID(op *operation) {

@@ -64,7 +64,7 @@ func (b *table) put(id string, t transaction) {
 }
 
 // replay applies the value of a record, which is nil for a tombstone.
-func (b *table) replay(id string, value []byte) error {
+func (b *table) replay(offset int64, id string, value []byte) error {
 	if value == nil {
 		b.remove(id)
 		return nil
@@ -74,6 +74,7 @@ func (b *table) replay(id string, value []byte) error {
 		b.remove(id) // its older state could abort a transaction that has committed
 		return err
 	}
+	t.recordEnd = offset + 1
 	b.put(id, t)
 	return nil
 }

@@ -13,11 +13,11 @@ func TestTheTableKeepsEveryField(t *testing.T) {
 	idle := transaction{
 		producer: Producer{1, 2}, previousID: 3, nextID: -1, lastEpoch: 4, timeoutMs: 5, status: completeAbort, startMs: 6, updateMs: 7, version: 8,
 	}
-	if fields := reflect.TypeFor[transaction]().NumField(); fields != 10 {
+	if fields := reflect.TypeFor[transaction]().NumField(); fields != 11 {
 		t.Errorf("a transaction has %d fields; add the new one to idleID and to this test", fields)
 	}
 	open, exhausted := idle, idle
-	open.status = ongoing
+	open.status, open.recordEnd = ongoing, 10
 	exhausted.nextID = 9
 	for _, want := range []transaction{idle, open, exhausted, idle} {
 		b.put("id", want)

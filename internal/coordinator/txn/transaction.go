@@ -89,6 +89,8 @@ type transaction struct {
 	startMs    int64       // -1 while empty
 	updateMs   int64
 	version    int16 // transaction version of the client
+	// recordEnd is the offset after the record that has this state. Only an open transaction keeps it.
+	recordEnd int64
 }
 
 // unused is the state of a transactional id that the coordinator does not know.
