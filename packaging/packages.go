@@ -10,10 +10,24 @@ import (
 	"github.com/goreleaser/nfpm/v2/rpm"
 )
 
-func (b *build) writeDeb(w io.Writer) error { return deb.Default.Package(b.packageInfo("passwd"), w) }
+// writeDeb leaves /etc/ottla/server.properties to postinstall.sh. If it were a conffile, an upgrade
+// that changes the sample would stop to ask whether to replace the administrator's file.
+func (b *build) writeDeb(w io.Writer) error {
+	info := b.packageInfo("passwd")
+	info.Contents = append(info.Contents, b.content(files.TypeDir, "", "/etc/ottla", 0o755),
+		b.content(files.TypeFile, "linux/server.properties", "/usr/share/ottla/server.properties", 0o644))
+	return deb.Default.Package(info, w)
+}
 
 func (b *build) writeRPM(w io.Writer) error {
-	return rpm.DefaultRPM.Package(b.packageInfo("/usr/sbin/useradd"), w)
+	info := b.packageInfo("/usr/sbin/useradd")
+	info.Contents = append(info.Contents, b.content(files.TypeConfigNoReplace, "linux/server.properties", "/etc/ottla/server.properties", 0o644))
+	return rpm.DefaultRPM.Package(info, w)
+}
+
+func (b *build) content(kind, source, destination string, mode fs.FileMode) *files.Content {
+	info := &files.ContentFileInfo{Mode: mode, MTime: b.date}
+	return &files.Content{Type: kind, Source: source, Destination: destination, FileInfo: info}
 }
 
 // packageInfo describes the deb and the rpm, which differ in the dependency that provides useradd.
@@ -35,8 +49,7 @@ func (b *build) packageInfo(useradd string) *nfpm.Info {
 // script links stay off the PATH, where they would hide Kafka's scripts during a migration.
 func (b *build) packageContents() (contents files.Contents) {
 	add := func(kind, source, destination string, mode fs.FileMode) {
-		info := &files.ContentFileInfo{Mode: mode, MTime: b.date}
-		contents = append(contents, &files.Content{Type: kind, Source: source, Destination: destination, FileInfo: info})
+		contents = append(contents, b.content(kind, source, destination, mode))
 	}
 	for _, dir := range []string{"/usr/lib/ottla", "/usr/lib/ottla/bin", "/usr/share/ottla", "/usr/share/doc/ottla"} {
 		add(files.TypeDir, "", dir, 0o755)
@@ -44,7 +57,6 @@ func (b *build) packageContents() (contents files.Contents) {
 	add(files.TypeFile, b.binary(), "/usr/bin/ottla", 0o755)
 	add(files.TypeFile, "linux/ottla.service", "/usr/lib/systemd/system/ottla.service", 0o644)
 	add(files.TypeFile, "linux/ottla-backup.service", "/usr/lib/systemd/system/ottla-backup.service", 0o644)
-	add(files.TypeConfigNoReplace, "linux/server.properties", "/etc/ottla/server.properties", 0o644)
 	add(files.TypeFile, "linux/backup.env", "/usr/share/ottla/backup.env", 0o644)
 	add(files.TypeFile, b.licenses(), "/usr/share/doc/ottla/copyright", 0o644)
 	add(files.TypeFile, checkout+"/NOTICE", "/usr/share/doc/ottla/NOTICE", 0o644)

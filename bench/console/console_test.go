@@ -37,7 +37,8 @@ func start(b *testing.B) *server {
 	shop.Check(b, err)
 	s := &server{broker: addrs[0], metrics: addrs[1], console: addrs[2]}
 	cmd := exec.CommandContext(b.Context(), servertest.Binary(b), "server", "--override", "listeners=PLAINTEXT://"+s.broker+",CONTROLLER://"+addrs[3],
-		"--override", "ottla.http.listener="+s.metrics, "--override", "ottla.console.listener="+s.console)
+		"--override", "ottla.http.listener="+s.metrics, "--override", "ottla.console.listener="+s.console,
+		"--override", "log.flush.interval.messages=9223372036854775807") // a write must show the console's cost, and not the disk's
 	cmd.Dir, cmd.Stderr = b.TempDir(), os.Stderr
 	began := time.Now()
 	shop.Check(b, cmd.Start())

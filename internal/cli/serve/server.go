@@ -33,7 +33,8 @@ import (
 const defaultDir = "ottla-data"
 
 // defaultProperties are the configuration of a server that was given none: one node, for this machine only, and, as in
-// the example that comes with Kafka, groups that do not wait for more members.
+// the example that comes with Kafka, groups that do not wait for more members. The node has no replica to rely
+// on, so it fsyncs each write.
 const defaultProperties = `process.roles=broker,controller
 node.id=1
 controller.quorum.bootstrap.servers=localhost:9093
@@ -41,6 +42,7 @@ listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 log.dir=` + defaultDir + `
+` + flushSetting + `=1
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -60,6 +62,7 @@ func NewServer(s *command.Streams) *cobra.Command {
 variables and --override take precedence over. Format its directories first with ottla storage format.
 
 Without a configuration, the node is broker and controller on localhost:9092, and formats ./ottla-data on its first start.
+It has no replica, so it fsyncs each write before it acknowledges it, unless you override log.flush.interval.messages.
 With KAFKA_PROCESS_ROLES set, the environment is the whole configuration, as in Kafka's container image, and empty
 directories are formatted for the cluster that CLUSTER_ID names.
 

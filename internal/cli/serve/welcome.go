@@ -36,6 +36,7 @@ func welcome(ctx context.Context, log *slog.Logger, n *node.Node, s settings, we
 		dirs = append(dirs, config.AbsoluteDir(dir))
 	}
 	attrs = append(attrs, slog.String("dataDir", strings.Join(dirs, ",")))
+	announceFsync(log, n.Image().Configs.Layers(cfg), s)
 	log.LogAttrs(ctx, slog.LevelInfo, "Ottla is ready", attrs...)
 	if s.builtIn() && cfg.HasRole(config.RoleBroker) {
 		log.Info("Try this in another terminal", "command", "ottla topics --bootstrap-server "+bootstrap+" --create --topic hello")
