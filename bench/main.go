@@ -10,6 +10,8 @@
 //   - Topic creation: median of 40 sequential CreateTopics requests for one partition.
 //   - topics --list: the tool's whole run.
 //
+// With -flush, it measures only the cost of an fsync before each acknowledgement; see flush.go.
+//
 // Most of an idle Ottla node's RSS is pages of the binary. The console's html/template adds to the
 // binary, because it keeps the linker from removing unused methods.
 package main
@@ -27,13 +29,18 @@ import (
 func main() {
 	rounds := flag.Int("rounds", 3, "how often each measurement is repeated; the output has medians and ranges")
 	megabytes := flag.Int("mb", 512, "MB to produce and to consume in each round")
+	flush := flag.Bool("flush", false, "run only Kafka's ProducerPerformance, without and with flush.messages=1")
+	fsync := flag.Duration("fsync", 0, "give each fsync of the nodes this duration, which needs root; 0 is the machine's disk")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error {
-		s, err := newServer(dir, k, out)
+		s, err := newServer(dir, k, out, *fsync)
 		if err != nil {
 			return err
 		}
 		defer s.End(syscall.SIGKILL)
 		defer out.Turn() // the other node finishes its last load before this one is stopped
+		if *flush {
+			return s.measureFlush(*rounds)
+		}
 		return s.measure(*rounds, *megabytes)
 	})
 }

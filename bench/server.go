@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/bench/zones"
 )
 
 // server is a broker and its controller in one process.
@@ -18,11 +19,17 @@ type server struct {
 	out  *beside.Figures
 }
 
-func newServer(dir string, k *beside.Kind, out *beside.Figures) (*server, error) {
+func newServer(dir string, k *beside.Kind, out *beside.Figures, fsync time.Duration) (*server, error) {
 	c := &beside.Cluster{Dir: dir, Kind: k, Settings: []string{
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
 	}}
-	if err := c.Add(beside.Combined(1)...); err != nil {
+	members := beside.Combined(1)
+	if fsync > 0 {
+		disk := &zones.Disk{}
+		disk.SetFsync(fsync)
+		members[0].Around = disk.Do
+	}
+	if err := c.Add(members...); err != nil {
 		return nil, err
 	}
 	return &server{c.Brokers[0], k, out}, nil
