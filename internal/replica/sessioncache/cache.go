@@ -118,6 +118,14 @@ func (c *Cache[S]) Remove(id int32) {
 	}
 }
 
+// put inserts a session that has its id. The caller holds mu.
+func (c *Cache[S]) put(s S) {
+	e := s.entry()
+	c.sessions[e.id] = s
+	c.rankings.add(e)
+	c.partitions += int(e.partitions.Load())
+}
+
 // take removes a session, and returns it for the caller to close. The caller holds mu.
 func (c *Cache[S]) take(e *Entry) S {
 	s := c.sessions[e.id]
@@ -143,8 +151,8 @@ type Need struct {
 	From       budget.Requester // the client, for reporting that the memory budget has refused it
 }
 
-// Add evicts sessions until a new one fits, and returns its id, or 0 if there is no space. With space, it
-// calls fill, which charges the session's memory and returns the number of its partitions.
+// Add evicts sessions until a new one fits, and returns its id. It calls fill, which charges the session's
+// memory and returns the number of its partitions. If there is no space, Add evicts nothing and returns 0.
 func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 	var evicted []S
 	defer func() { // runs after mu has been unlocked
@@ -154,20 +162,12 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 	}()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, memory, bytes := c.env.Monotonic(), c.limits.Memory, need.Bytes
-	tooLarge := need.Partitions > c.maxPartitions() || memory != nil && need.Bytes > memory.Limit()
-	for len(c.sessions) >= c.limits.Sessions || c.partitions+need.Partitions > c.maxPartitions() || !memory.Fits(budget.New, bytes) {
-		old := c.evictionCandidate(need, now)
-		if tooLarge || old == nil {
-			if !memory.Fits(budget.New, bytes) {
-				memory.Refuse(need.From)
-			}
-			return 0
-		}
-		bytes -= old.Bytes()
-		evicted = append(evicted, c.take(old))
-		c.Evictions.Add(1)
+	now, memory := c.env.Monotonic(), c.limits.Memory
+	evicted, fits := c.makeSpace(need, now)
+	if !fits {
+		return 0
 	}
+	c.Evictions.Add(int64(len(evicted)))
 	e := s.entry()
 	e.isFollower, e.created, e.memory = need.IsFollower, now, memory
 	e.Use(now)
@@ -175,11 +175,33 @@ func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
 	for isTaken := true; isTaken || e.id == 0; _, isTaken = c.sessions[e.id] {
 		e.id = int32(c.env.Rand().IntN(math.MaxInt32))
 	}
-	c.sessions[e.id] = s
-	c.rankings.add(e)
-	c.partitions += int(e.partitions.Load())
+	c.put(s)
 	c.scheduleExpiry()
 	return e.id
+}
+
+// makeSpace removes sessions until a new one fits, and returns them for the caller to close. If that does
+// not free enough, it puts them back. The caller holds mu.
+func (c *Cache[S]) makeSpace(need Need, now time.Duration) (evicted []S, fits bool) {
+	memory, bytes := c.limits.Memory, need.Bytes
+	tooLarge := need.Partitions > c.maxPartitions() || (memory != nil && need.Bytes > memory.Limit())
+	for len(c.sessions) >= c.limits.Sessions || c.partitions+need.Partitions > c.maxPartitions() || !memory.Fits(budget.New, bytes) {
+		old := c.evictionCandidate(need, now)
+		// A refused consumer asks again with each fetch, so its search must not cost more than its request.
+		searchedEnough := !need.IsFollower && len(evicted) > need.Partitions
+		if tooLarge || old == nil || searchedEnough {
+			if !memory.Fits(budget.New, bytes) {
+				memory.Refuse(need.From)
+			}
+			for _, s := range evicted {
+				c.put(s)
+			}
+			return nil, false
+		}
+		bytes -= old.Bytes()
+		evicted = append(evicted, c.take(old))
+	}
+	return evicted, true
 }
 
 // Resize notes a session's partitions after a request, before which it had bytesBefore. It returns false

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/limits/budget"
 )
 
 type session struct {
@@ -23,9 +24,13 @@ func (s *session) entry() *Entry {
 
 func (s *session) Close() { s.isClosed = true }
 
+type fetcher struct{}
+
+func (fetcher) Client() budget.Client { return budget.Client{} }
+
 // add returns nil if the cache refuses the session.
 func add(c *Cache[*session], isFollower bool, partitions int) *session {
-	return c.Get(c.Add(new(session), Need{IsFollower: isFollower, Partitions: partitions}, func() int { return partitions }))
+	return c.Get(c.Add(new(session), Need{IsFollower: isFollower, Partitions: partitions, From: fetcher{}}, func() int { return partitions }))
 }
 
 func TestWhichSessionIsEvicted(t *testing.T) {
@@ -134,5 +139,47 @@ func TestRankingsAgreeWithAWalk(t *testing.T) {
 	w.RunFor(4 * age)
 	if c.partitions != 0 || c.Evictions.Load() < 100 {
 		t.Errorf("%d partitions are left after %d evictions", c.partitions, c.Evictions.Load())
+	}
+}
+
+func TestARefusedSessionEvictsNobody(t *testing.T) {
+	w := sim.NewWorld(1, sim.Options{})
+	n := w.NewNode("n")
+	c := New[*session](n, Limits{Sessions: 10, Partitions: 10, EvictionAge: time.Minute})
+	consumer, follower := add(c, false, 2), add(c, true, 6)
+	w.RunFor(61 * time.Second)
+	consumer.Use(n.Monotonic())
+	follower.Use(n.Monotonic())
+	for _, isFollower := range []bool{false, true} { // each may evict the consumer, which frees too little
+		if add(c, isFollower, 5) != nil {
+			t.Fatal("11 partitions fit into 10")
+		}
+		if consumer.isClosed || c.Get(consumer.id) != consumer || c.partitions != 8 || c.Evictions.Load() != 0 {
+			t.Fatalf("after a refusal, the cache has %d partitions and %d evictions", c.partitions, c.Evictions.Load())
+		}
+	}
+	if add(c, false, 4) == nil || !consumer.isClosed || c.Evictions.Load() != 1 {
+		t.Error("a session that fits in the consumer's place has not evicted it")
+	}
+}
+
+func TestARefusalVisitsFewSessions(t *testing.T) {
+	w := sim.NewWorld(1, sim.Options{})
+	n := w.NewNode("n")
+	memory := budget.NewBudget(n, "fetch sessions", "a.setting", 1000)
+	c := New[*session](n, Limits{Sessions: 100, Partitions: 1000, Memory: memory, EvictionAge: time.Minute})
+	var all []*session
+	for range 100 {
+		all = append(all, add(c, false, 1))
+	}
+	w.RunFor(61 * time.Second)
+	memory.Add(2000) // no eviction can free this
+	for _, s := range all {
+		s.visits = 0
+	}
+	refused := add(c, false, 2) == nil
+	visited := slices.DeleteFunc(all, func(s *session) bool { return s.visits == 0 })
+	if !refused || c.Len() != 100 || len(visited) > 3 {
+		t.Errorf("refused: %t, with %d sessions left and %d visited", refused, c.Len(), len(visited))
 	}
 }
