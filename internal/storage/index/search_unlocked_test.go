@@ -10,10 +10,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// interruptedFS runs a function once, at the start of the next read.
+// interruptedFS runs a function once, at the start of the next read or fsync.
 type interruptedFS struct {
 	env.FS
-	meanwhile func()
+	meanwhile, duringSync func()
 }
 
 type interruptedFile struct {

@@ -34,6 +34,7 @@ type TxnEntry struct {
 type Txns struct {
 	File filecache.File
 
+	syncMu   sync.Mutex // held throughout Sync; taken before mu
 	mu       sync.RWMutex
 	entries  []TxnEntry
 	unsynced bool // the file has changed since the last Sync
@@ -167,14 +168,17 @@ func (x *Txns) truncateEntries(n int) error {
 	return nil
 }
 
-// Sync fsyncs the file if it has changed.
+// Sync fsyncs the file if it has changed. Appends and lookups go on meanwhile, since every abort causes a Sync.
 func (x *Txns) Sync() error {
+	x.syncMu.Lock()
+	defer x.syncMu.Unlock()
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	if !x.unsynced {
+	hasChanged := x.unsynced
+	x.unsynced = false
+	x.mu.Unlock()
+	if !hasChanged {
 		return nil
 	}
-	x.unsynced = false
 	if err := x.File.Use((*filecache.Handle).Sync); err != nil {
 		return fmt.Errorf("sync transaction index: %w", err)
 	}
