@@ -21,6 +21,10 @@ func (p *Partition) flushTo(end int64, flush func(Log) error) error {
 	case log.DurableEnd() >= end:
 		return nil
 	}
+	// The flush would otherwise write a new leader epoch under the log's lock.
+	if err := log.FlushEpochs(); err != nil {
+		return diskError(err)
+	}
 	if err := flush(log); err != nil {
 		return diskError(err)
 	}
