@@ -57,7 +57,7 @@ env < clock < controller;
 env < storage/stall, storage/logends;
 record < storage/recent < storage;
 env, structures/latency, storage/layout < storage/journal < storage/check;
-storage/compaction, storage/stall, storage/logends, storage/journal < storage < storage/cleaner < storage/logdir;
+storage/compaction, storage/stall, storage/logends, storage/journal < storage < storage/cleaner, storage/aside < storage/logdir;
 env/real, config < storage/storagetest;
 config, protocol < raft/voterset;
 env, raft/voterset < raft/quorumstate;

@@ -238,6 +238,14 @@ groups:
           summary: "{{ $labels.instance }} has ignored a checkpointed log start offset that was too high."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladoubtedlogstart
 
+      - alert: OttlaSegmentsSetAside
+        expr: ottla_conditions{kind="segments_set_aside"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps records that a crash has cut off its logs."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlasegmentssetaside
+
       - alert: OttlaClockDisagrees
         expr: ottla_conditions{kind="clock_disagrees"} > 0
         for: 1m

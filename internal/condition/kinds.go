@@ -11,6 +11,7 @@ const (
 	RecopyingReplica      Kind = "recopying_replica"
 	TombstonesHeld        Kind = "tombstones_held"
 	DoubtedLogStart       Kind = "doubted_log_start"
+	SegmentsSetAside      Kind = "segments_set_aside"
 	ClockDisagrees        Kind = "clock_disagrees"
 	DiskFull              Kind = "disk_full"
 	DiskStalled           Kind = "disk_stalled"
@@ -74,6 +75,11 @@ var Kinds = []Description{
 		Kind:    DoubtedLogStart,
 		Summary: "A checkpointed log start offset was too high, so the broker ignored it and deleted nothing",
 		Remedy:  "Check the disk and what wrote log-start-offset-checkpoint; the broker rewrites the file",
+	},
+	{
+		Kind:    SegmentsSetAside,
+		Summary: "A crash has left a hole in a log, and the segments behind it may be the last copy of their records",
+		Remedy:  "Start the other replicas; the files go once the log has their records again. If they stay, read them with ottla dump-log, produce what you need again, and remove them",
 	},
 	{
 		Kind:    ClockDisagrees,

@@ -209,19 +209,25 @@ func (r *composedRun) replaceDisks(m *Member, _ *partitionLedger) {
 	}
 	r.Kill(m)
 	delete(r.restartAt, m)
+	r.Fail(formatNewDisks(r.Cluster, m))
+	r.Kill(m)
+	r.loseDisks(m)
+}
+
+// formatNewDisks boots the machine of a broker that is down, and gives it empty directories.
+func formatNewDisks(c *Cluster, m *Member) (err error) {
 	m.Machine = m.Machine.Restart()
 	fs, done := m.Machine.FS(), false
 	m.Machine.Do("replace the disks", func() {
 		for _, dir := range m.Config.LogDirs {
-			r.Fail(errors.Join(fs.RemoveAll(dir), fs.MkdirAll(dir, 0o755)))
+			err = errors.Join(err, fs.RemoveAll(dir), fs.MkdirAll(dir, 0o755))
 		}
-		_, err := format.Format(fs, m.Machine.Rand(), format.Options{Config: m.Config, ClusterID: ClusterID, Now: m.Machine.Now(), NoInitialControllers: true})
-		r.Fail(errors.Join(err, fs.SyncDir("/")))
+		_, formatErr := format.Format(fs, m.Machine.Rand(), format.Options{Config: m.Config, ClusterID: ClusterID, Now: m.Machine.Now(), NoInitialControllers: true})
+		err = errors.Join(err, formatErr, fs.SyncDir("/"))
 		done = true
 	})
-	r.RunUntil(time.Second, func() bool { return done })
-	r.Kill(m)
-	r.loseDisks(m)
+	c.RunUntil(time.Second, func() bool { return done })
+	return err
 }
 
 // loseDisks excuses what only one broker had. That includes the knowledge of a deletion.

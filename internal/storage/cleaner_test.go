@@ -385,7 +385,7 @@ func TestALoadCorrectsTheCleanerCheckpoint(t *testing.T) {
 }
 
 // Only the checkpoint says how far Kafka has compacted a log, and that must outlast a lower entry.
-func TestCompactAgainFromKeepsWhatKafkaRemoved(t *testing.T) {
+func TestALowerEntryKeepsWhatKafkaRemoved(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t"}
 	m := newManaged(t, nil)
 	m.do(func() {
@@ -394,9 +394,8 @@ func TestCompactAgainFromKeepsWhatKafkaRemoved(t *testing.T) {
 		m.must(m.node.Disk().WriteFile("/a/"+layout.CleanerCheckpoint, []byte("0\n1\nt 0 30\n"), 0o644))
 	})
 	m.again()
-	m.do(func() { m.must(m.Log(tp).CompactAgainFrom(3)) })
 	m.again()
-	if l := m.Log(tp); l.CleanedOffset() != 3 || l.CompactionHistory().RemovedTo != 30 {
+	if l := m.Log(tp); l.CleanedOffset() != 0 || l.CompactionHistory().RemovedTo != 30 {
 		t.Errorf("the log is compacted to %d, and has the history %+v", l.CleanedOffset(), l.CompactionHistory())
 	}
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"math"
@@ -139,10 +138,8 @@ func (l *Log) stripSwapSuffix(names []string) error {
 
 // removeFiles removes files durably.
 func (l *Log) removeFiles(names []string) error {
-	for _, name := range names {
-		if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove %s: %w", name, err)
-		}
+	if err := l.unlinkFiles(names); err != nil {
+		return err
 	}
 	l.flushing.dirChanges++
 	return l.syncDir()

@@ -57,7 +57,7 @@ func (l *Log) prepareCleanClose() error {
 	// unchanged since the last clean close, and is already trimmed.
 	if s := v.active(); s.Scanned {
 		if !l.keepIndexes {
-			if err := s.Seal(); err != nil {
+			if err := s.SealAndTrim(); err != nil {
 				return err
 			}
 		}

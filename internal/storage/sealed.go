@@ -76,6 +76,9 @@ func (f *SealedFiles) Close() {
 
 // OpenSealed opens a segment's files. It fails if the log was truncated after SealedAt.
 func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
+	if err := s.segment.TrimIndexes(); err != nil { // the flush after its roll may not have done that yet
+		return nil, err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cleaning.truncations != s.truncations {

@@ -42,8 +42,11 @@ func (ld *loader) protectMetadata(i int, position int64) error {
 	return ld.saveFrom(i)
 }
 
-// saveFrom saves a copy of segment i and of all later ones.
+// saveFrom saves a copy of segment i, and of the later ones unless recovery will set those aside.
 func (ld *loader) saveFrom(i int) error {
+	if !ld.opts.Gapless {
+		return ld.saveCopy(ld.segments[i])
+	}
 	for _, s := range ld.segments[i:] {
 		if err := ld.saveCopy(s); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // NewDumpLog makes the command dump-log, which stands in for kafka-dump-log.
@@ -193,7 +195,7 @@ func (d *dump) file(name string) error {
 
 // kindOf returns a file's extension, and ".log" for a saved copy of records.
 func kindOf(name string) string {
-	isSaved := filepath.Ext(name) == ".damaged" || filepath.Ext(name) == ".unverified"
+	isSaved := slices.Contains([]string{layout.SavedSuffix, layout.UnverifiedSuffix, layout.AsideSuffix}, filepath.Ext(name))
 	if isSaved && strings.Contains(filepath.Base(name), ".log.") {
 		return ".log"
 	}

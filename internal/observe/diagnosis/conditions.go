@@ -17,7 +17,7 @@ func severityOf(d condition.Description) Severity {
 	switch d.Kind {
 	case condition.AwaitingReplicas, condition.DiskFull, condition.DiskStalled, condition.TopicCreationFailing, condition.ConnectionLimit:
 		return Outage
-	case condition.UnsafeSetting, condition.DoubtedLogStart, condition.BalancerPaused, condition.BalancerBlocked:
+	case condition.UnsafeSetting, condition.DoubtedLogStart, condition.SegmentsSetAside, condition.BalancerPaused, condition.BalancerBlocked:
 		return Risk
 	default:
 		if d.Routine {

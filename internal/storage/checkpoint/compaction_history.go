@@ -17,8 +17,9 @@ type CompactionHistory struct {
 	RemovedTo int64
 	// GapsTo is the offset below which any record may be gone. It is at least RemovedTo.
 	GapsTo int64
-	// CleanedTo is the offset up to which the cleaner has maintained this history. If
-	// cleaner-offset-checkpoint is higher, Kafka or an older Ottla has compacted the log since.
+	// CleanedTo is the offset up to which the cleaner has maintained this history. It is stored before a pass
+	// ends, so it can be above the log's cleaned offset. If cleaner-offset-checkpoint is higher, Kafka or an
+	// older Ottla has compacted the log since.
 	CleanedTo int64
 }
 

@@ -384,26 +384,13 @@ func (s *selection) add(l *storage.Log, dirt compaction.Dirt, minRatio float64) 
 	}
 }
 
-// assess measures how dirty a log is. If the log's cleaned offset lies outside the log, assess
-// resets it to the log start offset.
+// assess measures how dirty a log is.
 func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (compaction.Dirt, error) {
 	described, err := l.DescribeForCleaner(cfg)
 	if err != nil {
 		return compaction.Dirt{}, err
 	}
-	d := compaction.Assess(described, now)
-	switch {
-	case d.BelowStart && !cfg.Delete:
-		c.env.Logger().Warn("Cleaner checkpoint is below the log start offset; compacting the whole log again",
-			"partition", l.TopicPartition(), "offset", described.Checkpointed, "logStartOffset", described.Start)
-	case d.AboveEnd:
-		c.env.Logger().Warn("Cleaner checkpoint is above the log end offset; compacting the whole log again",
-			"partition", l.TopicPartition(), "offset", described.Checkpointed, "logEndOffset", described.End)
-	}
-	if d.BelowStart || d.AboveEnd {
-		l.SetCleanedOffset(d.FirstDirty)
-	}
-	return d, nil
+	return compaction.Assess(described, now), nil
 }
 
 // throttle limits the I/O rate. paidUntil is the time at which the bytes transferred so far would

@@ -111,8 +111,7 @@ func (p *pass) step() (bytes int64, done bool, err error) {
 	case p.target != nil:
 		bytes, err = p.clean()
 	default:
-		p.finish()
-		return 0, true, nil
+		return 0, true, p.finish()
 	}
 	if err != nil {
 		err = errors.Join(p.abortIfClosed(err), p.discard())
@@ -159,9 +158,8 @@ func (p *pass) release() {
 }
 
 // finish ends a successful pass, and sets the log's new cleaned offset.
-func (p *pass) finish() {
+func (p *pass) finish() error {
 	p.rewrite.End()
-	p.l.SetCleanedOffset(p.mappedEnd)
 	if p.held {
 		p.l.Absences().NoteHeld()
 	}
@@ -169,6 +167,7 @@ func (p *pass) finish() {
 	p.stats.utilization = p.filter.Map.Utilization()
 	p.stats.ended = p.env.Monotonic()
 	p.release()
+	return p.rewrite.MarkCleaned(p.dirt.FirstDirty, p.mappedEnd)
 }
 
 // readKeys adds one buffer of the dirty section to the offset map.

@@ -16,13 +16,13 @@ type Segment struct {
 
 // Log describes a log for the planning of a pass.
 type Log struct {
-	Segments     []Segment // in offset order, including the active one
-	Start        int64     // the log start offset
-	End          int64     // the log end offset
-	Stable       int64     // the last stable offset, at most the high watermark
-	Checkpointed int64     // the offset below which the log is already compacted, or -1
-	MinLag       int64     // ms, min.compaction.lag.ms
-	MaxLag       int64     // ms, max.compaction.lag.ms
+	Segments []Segment // in offset order, including the active one
+	Start    int64     // the log start offset
+	End      int64     // the log end offset
+	Stable   int64     // the last stable offset, at most the high watermark
+	Cleaned  int64     // the offset below which the log is already compacted, or -1
+	MinLag   int64     // ms, min.compaction.lag.ms
+	MaxLag   int64     // ms, max.compaction.lag.ms
 }
 
 // Dirt says which part of a log needs compaction (Kafka's OffsetsToClean). A log consists of a
@@ -32,10 +32,7 @@ type Dirt struct {
 	// FirstDirty is the first offset that has not been compacted. FirstUncleanable is the first
 	// that must not be compacted yet, and is always a segment's base offset.
 	FirstDirty, FirstUncleanable int64
-	// BelowStart and AboveEnd are set if Log.Checkpointed is below the log start offset or above
-	// the log end offset. FirstDirty is then the log start offset.
-	BelowStart, AboveEnd       bool
-	CleanBytes, CleanableBytes int64 // the sizes of the clean and of the dirty section
+	CleanBytes, CleanableBytes   int64 // the sizes of the clean and of the dirty section
 	// Delay is how many ms the oldest dirty segment is past max.compaction.lag.ms, or 0.
 	Delay int64
 }
@@ -47,15 +44,7 @@ func (d Dirt) Ratio() float64 {
 
 // Assess measures how dirty a log is at the time now, in ms.
 func Assess(l Log, now int64) Dirt {
-	d := Dirt{FirstDirty: l.Checkpointed}
-	switch {
-	case l.Checkpointed < 0:
-		d.FirstDirty = l.Start
-	case l.Checkpointed < l.Start:
-		d.FirstDirty, d.BelowStart = l.Start, true
-	case l.Checkpointed > l.End:
-		d.FirstDirty, d.AboveEnd = l.Start, true
-	}
+	d := Dirt{FirstDirty: max(l.Cleaned, l.Start)}
 	active := len(l.Segments) - 1
 	var dirty []Segment // without the active segment
 	if d.FirstDirty < l.Segments[active].Base {

@@ -17,32 +17,30 @@ func segments(sizes ...int64) []Segment {
 }
 
 func TestAssess(t *testing.T) {
-	four := Log{Segments: segments(100, 200, 300, 400), End: 40, Stable: 40, Checkpointed: -1, MaxLag: math.MaxInt64}
+	four := Log{Segments: segments(100, 200, 300, 400), End: 40, Stable: 40, Cleaned: -1, MaxLag: math.MaxInt64}
 	for name, c := range map[string]struct {
 		change func(*Log)
 		want   Dirt
 	}{
 		"never cleaned": {func(*Log) {}, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"cleaned up to a segment": {func(l *Log) { l.Checkpointed = 10 },
+		"cleaned up to a segment": {func(l *Log) { l.Cleaned = 10 },
 			Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500}},
-		"cleaned up to the middle": {func(l *Log) { l.Checkpointed = 15 },
+		"cleaned up to the middle": {func(l *Log) { l.Cleaned = 15 },
 			Dirt{FirstDirty: 15, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500}},
-		"cleaned as far as possible": {func(l *Log) { l.Checkpointed = 30 },
+		"cleaned as far as possible": {func(l *Log) { l.Cleaned = 30 },
 			Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
-		"noted below the start": {func(l *Log) { l.Checkpointed, l.Start = 5, 12 },
-			Dirt{FirstDirty: 12, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500, BelowStart: true}},
-		"noted behind the end": {func(l *Log) { l.Checkpointed = 41 },
-			Dirt{FirstUncleanable: 30, CleanableBytes: 600, AboveEnd: true}},
+		"noted below the start": {func(l *Log) { l.Cleaned, l.Start = 5, 12 },
+			Dirt{FirstDirty: 12, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500}},
 		"an open transaction": {func(l *Log) { l.Stable = 22 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
-		"stable below what is clean": {func(l *Log) { l.Checkpointed, l.Stable = 25, 3 },
+		"stable below what is clean": {func(l *Log) { l.Cleaned, l.Stable = 25, 3 },
 			Dirt{FirstDirty: 25, FirstUncleanable: 20, CleanBytes: 600}},
 		"too young":             {func(l *Log) { l.MinLag = 100 }, Dirt{CleanableBytes: 0}},
 		"the last is too young": {func(l *Log) { l.MinLag = 71 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
 		"old enough":            {func(l *Log) { l.MinLag = 70 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"too old": {func(l *Log) { l.MaxLag, l.Checkpointed = 40, 10 },
+		"too old": {func(l *Log) { l.MaxLag, l.Cleaned = 40, 10 },
 			Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500, Delay: 49}},
 		"not too old": {func(l *Log) { l.MaxLag = 99 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"too old but active": {func(l *Log) { l.MaxLag, l.Checkpointed = 1, 30 },
+		"too old but active": {func(l *Log) { l.MaxLag, l.Cleaned = 1, 30 },
 			Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
 		"no time in the records": {func(l *Log) { l.MaxLag, l.Segments[0].First = 80, -1 },
 			Dirt{FirstUncleanable: 30, CleanableBytes: 600, Delay: 9}},

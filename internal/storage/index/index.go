@@ -231,6 +231,13 @@ func (x *Index) Limit(maxBytes int) {
 	x.maxBytes = maxBytes - maxBytes%x.EntrySize
 }
 
+// Seal writes the last entries, so that the file has them all before its zeros.
+func (x *Index) Seal() error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.writeBuffered()
+}
+
 // Trim cuts off the preallocated space. It does nothing if the index has not been used since it was
 // loaded, because its file is then unchanged.
 func (x *Index) Trim() error {

@@ -102,7 +102,7 @@ type directoryLoad struct {
 	visited atomic.Int32 // the number of subdirectories that have been looked at, with or without a log
 	strays  atomic.Int32 // the number of *-stray subdirectories
 
-	hasWrongCleanedOffset atomic.Bool // cleaner-offset-checkpoint must be rewritten
+	unconfirmedCleaned atomic.Int32 // the number of entries of cleaner-offset-checkpoint that their logs do not confirm
 
 	mu           sync.Mutex
 	err          error          // the first error; no further log is opened after it
@@ -186,7 +186,9 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 	if err := m.writeRecoveryPoints(d); err != nil {
 		return err
 	}
-	if ld.hasWrongCleanedOffset.Load() {
+	if n := ld.unconfirmedCleaned.Load(); n > 0 {
+		m.env.Logger().Info("Compacting logs again that do not confirm cleaner-offset-checkpoint, as after Kafka or a restored copy",
+			"dir", d.Path, "count", n)
 		if err := m.writeCleanerPoints(d); err != nil {
 			return err
 		}
@@ -306,18 +308,19 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 		return nil, err
 	}
 	l.SetHighWatermark(max(l.StartOffset(), ld.offsets.highWatermarks[tp]))
-	if compacted {
-		if err := ld.restoreCleanedOffset(l, cleaned); err != nil {
-			return nil, errors.Join(err, l.CloseFiles())
-		}
+	isConfirmed, err := l.CompareCleanerCheckpoint(cleaned)
+	if err != nil {
+		return nil, errors.Join(err, l.CloseFiles())
+	}
+	if !isConfirmed {
+		ld.unconfirmedCleaned.Add(1)
 	}
 	switch {
-	case ld.clean:
 	case l.NeedsFlushAfterRecovery():
 		if err := l.FlushRecovered(); err != nil {
 			return nil, errors.Join(err, l.CloseFiles())
 		}
-	default:
+	case !ld.clean:
 		ld.mu.Lock()
 		ld.unflushed = append(ld.unflushed, l)
 		ld.mu.Unlock()
@@ -326,15 +329,6 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 		return l, ld.addFuture(l)
 	}
 	return l, m.add(l, ld.d, currentLog)
-}
-
-func (ld *directoryLoad) restoreCleanedOffset(l *storage.Log, offset int64) error {
-	if offset <= l.EndOffset() {
-		l.RestoreCleanedOffset(offset)
-		return nil
-	}
-	ld.hasWrongCleanedOffset.Store(true)
-	return l.RejectCleanedOffset(offset)
 }
 
 // flushPauseFactor is the pause after flushing a recovered log, as a multiple of that flush's

@@ -107,6 +107,7 @@ type Manager struct {
 	ReadErrors atomic.Int64
 
 	recent recent.Pool
+	aside  asideWatch
 	// Stalls measures how long appends wait for each directory.
 	Stalls *stall.Monitor
 	// JournalStats counts the work of the directories' journals.

@@ -128,8 +128,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if current == nil || future == nil {
 		return nil, fmt.Errorf("the source or target directory of the move of %s is offline: %w", tp, kerr.KafkaStorageError)
 	}
-	mayHaveGaps := current.log.CleanedOffset() >= 0 || current.log.CompactionHistory() != storage.CompactionHistory{}
-	if err := m.closeFuture(future, mayHaveGaps); err != nil {
+	if err := errors.Join(future.log.InheritCleanedOffset(current.log), future.log.Close()); err != nil {
 		m.fail(future.dir, err)
 		return current.log, nil
 	}
@@ -139,7 +138,8 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if err := current.log.MoveTo(deletedPath); err != nil {
 		m.fail(current.dir, err) // continue, because the future log has all the records
 	}
-	l, err := r.openFuture(future, mayHaveGaps)
+	m.unregister(tp, futureLog)
+	l, err := r.open(future.dir, future.log.Dir(), true /* clean */)
 	if err != nil {
 		m.fail(future.dir, err)
 		l, err = r.open(current.dir, current.log.Dir(), false /* clean */)
@@ -151,31 +151,11 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	return l, nil
 }
 
-// closeFuture makes a copy durable before the old log is deleted. If the copy may have gaps, closeFuture also
-// checkpoints its recovery point, because recovery would take them for holes.
-func (m *Manager) closeFuture(future *entry, mayHaveGaps bool) error {
-	var err error
-	if mayHaveGaps {
-		err = m.prepareCleaning(future, future.log.EndOffset())
-	}
-	return errors.Join(err, future.log.Close())
-}
-
 // replacement opens the log that takes the place of old at the end of a move.
 type replacement struct {
 	m   *Manager
 	old *entry
 	end int64 // the log end offset
-}
-
-// openFuture makes the closed future log the current one.
-func (r *replacement) openFuture(future *entry, mayHaveGaps bool) (*storage.Log, error) {
-	if mayHaveGaps {
-		future.dir.checkpointMu.Lock() // a checkpoint would leave the partition out while it has no registered log
-		defer future.dir.checkpointMu.Unlock()
-	}
-	r.m.unregister(future.log.TopicPartition(), futureLog)
-	return r.open(future.dir, future.log.Dir(), true /* clean */)
 }
 
 // open renames subdir to the partition's regular directory name, opens it as the current log, and
@@ -201,7 +181,6 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 		return nil, err
 	}
 	l.SetHighWatermark(old.HighWatermark())
-	l.SetCleanedOffset(old.CleanedOffset())
 	if err := m.add(l, d, currentLog); err != nil {
 		return nil, err
 	}

@@ -196,6 +196,7 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	l, err := storage.OpenLog(m.env, o)
 	if err == nil {
 		l.UseJournal(dir.journal.Load())
+		m.watchAsideSegments(dir, l)
 	}
 	return l, err
 }

@@ -47,7 +47,6 @@ func (m *Manager) reopen(d *directory, closed *storage.Log, o storage.LogOptions
 	l, err := m.openLog(d, o)
 	if err == nil {
 		l.SetHighWatermark(min(closed.HighWatermark(), l.EndOffset()))
-		l.SetCleanedOffset(closed.CleanedOffset())
 	}
 	return l, err
 }

@@ -29,7 +29,7 @@ func (s *Segment) Rename(mark string) error {
 // Complete finishes a segment that compaction has written: it seals the segment, and syncs its
 // files and their directory.
 func (s *Segment) Complete() error {
-	if err := errors.Join(s.Seal(), s.Sync()); err != nil {
+	if err := errors.Join(s.SealAndTrim(), s.Sync()); err != nil {
 		return err
 	}
 	return s.Log.FS().SyncDir(s.Dir)

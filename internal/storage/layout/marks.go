@@ -1,0 +1,49 @@
+package layout
+
+import "fmt"
+
+// A mark is an empty file in a partition's directory, whose name states a fact about the log. The names
+// end in .deleted, so that Kafka, which does not keep the facts true, removes them when it loads the log.
+const (
+	prefixMarkFormat  = "ottla-prefix-%d" + DeletedSuffix
+	gapMarkFormat     = "ottla-gap-%d-%d" + DeletedSuffix
+	cleanedMarkFormat = "ottla-cleaned-%d" + DeletedSuffix
+)
+
+// PrefixMark returns the name that says: above this offset, each gap that is no hole has a GapMark.
+func PrefixMark(offset int64) string { return fmt.Sprintf(prefixMarkFormat, offset) }
+
+// ParsePrefixMark is the inverse of PrefixMark.
+func ParsePrefixMark(name string) (offset int64, ok bool) { return parseMark(name, prefixMarkFormat) }
+
+// CleanedMark returns the name that says: the log is compacted below this offset.
+func CleanedMark(offset int64) string { return fmt.Sprintf(cleanedMarkFormat, offset) }
+
+// ParseCleanedMark is the inverse of CleanedMark.
+func ParseCleanedMark(name string) (offset int64, ok bool) { return parseMark(name, cleanedMarkFormat) }
+
+func parseMark(name, format string) (offset int64, ok bool) {
+	_, err := fmt.Sscanf(name, format, &offset)
+	return offset, err == nil && offset >= 0 && name == fmt.Sprintf(format, offset)
+}
+
+// GapMark says that the segment at Base follows batches that end at After. If both are equal, it says that
+// the segment may skip offsets itself.
+type GapMark struct{ After, Base int64 }
+
+// Name returns the name of the mark's file.
+func (g GapMark) Name() string { return fmt.Sprintf(gapMarkFormat, g.After, g.Base) }
+
+// ParseGapMark is the inverse of GapMark.Name.
+func ParseGapMark(name string) (g GapMark, ok bool) {
+	_, err := fmt.Sscanf(name, gapMarkFormat, &g.After, &g.Base)
+	return g, err == nil && name == g.Name()
+}
+
+// IsMark reports whether name is that of a mark of any kind.
+func IsMark(name string) bool {
+	_, isPrefix := ParsePrefixMark(name)
+	_, isGap := ParseGapMark(name)
+	_, isCleaned := ParseCleanedMark(name)
+	return isPrefix || isGap || isCleaned
+}

@@ -1,0 +1,162 @@
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/aside"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// Recovery sets aside the segments behind a hole. They go once the log holds their batches again, or with their
+// topic. Until then a condition names them, and they outlast a log that moves or is copied again.
+
+// asideCheckInterval is how often the Manager looks at such segments, while there are any.
+const asideCheckInterval = 5 * time.Second
+
+// asideWatch lists the logs that have such segments.
+type asideWatch struct {
+	mu        sync.Mutex
+	added     []*asideLog // since the last check
+	isRunning bool        // a check is running or scheduled
+}
+
+// asideLog belongs to the running check.
+type asideLog struct {
+	log      *storage.Log
+	subject  condition.Subject
+	segments []*aside.Segment
+}
+
+// watchAsideSegments runs for each log that is opened.
+func (m *Manager) watchAsideSegments(d *directory, l *storage.Log) {
+	if len(l.SegmentsSetAside()) == 0 {
+		return
+	}
+	tp := l.TopicPartition()
+	watched := &asideLog{log: l, subject: condition.Subject{Topic: tp.Topic, Partition: tp.Partition, Directory: d.Path}}
+	for _, path := range l.SegmentsSetAside() {
+		watched.segments = append(watched.segments, &aside.Segment{Path: path})
+	}
+	m.opts.Conditions.Raise(condition.SegmentsSetAside, watched.subject, watched.describe())
+	m.aside.mu.Lock()
+	defer m.aside.mu.Unlock()
+	m.aside.added = append(m.aside.added, watched)
+	if !m.aside.isRunning {
+		m.aside.isRunning = true
+		m.checkAsideLater(nil)
+	}
+}
+
+func (m *Manager) checkAsideLater(logs []*asideLog) {
+	m.queue.After(asideCheckInterval, "check segments that are set aside", func() {
+		m.env.Go("check-aside-segments", func() { m.checkAside(logs) })
+	})
+}
+
+// checkAside settles the segments of the logs, and of those that were added, and updates their conditions.
+func (m *Manager) checkAside(logs []*asideLog) {
+	if m.Stopped() {
+		return
+	}
+	m.aside.mu.Lock()
+	logs = append(logs, m.aside.added...)
+	m.aside.added = nil
+	m.aside.mu.Unlock()
+	var remaining []*asideLog
+	for _, watched := range logs {
+		if m.settleAside(watched) {
+			m.opts.Conditions.Clear(condition.SegmentsSetAside, watched.subject)
+		} else {
+			remaining = append(remaining, watched)
+		}
+	}
+	for _, watched := range remaining { // last, because a log that was opened again has the subject of the closed one
+		m.opts.Conditions.Raise(condition.SegmentsSetAside, watched.subject, watched.describe())
+	}
+	m.aside.mu.Lock()
+	defer m.aside.mu.Unlock()
+	m.aside.isRunning = len(remaining)+len(m.aside.added) > 0
+	if m.aside.isRunning {
+		m.checkAsideLater(remaining)
+	}
+}
+
+// settleAside reports whether nothing of the log is left to watch.
+func (m *Manager) settleAside(watched *asideLog) (isDone bool) {
+	if watched.log.Unusable() {
+		return true
+	}
+	tp := watched.log.TopicPartition()
+	for _, s := range watched.segments {
+		wasKept := s.State == aside.Kept
+		s.Settle(m.fsys, watched.log)
+		if s.State == aside.Kept && !wasKept {
+			m.env.Logger().Warn("Keeping a segment that was set aside; read it with ottla dump-log, produce again what is needed, and remove it",
+				"partition", tp, "file", s.Path, "reason", s.Reason)
+		}
+	}
+	watched.segments = slices.DeleteFunc(watched.segments, func(s *aside.Segment) bool { return s.State == aside.Gone })
+	if len(watched.segments) > 0 {
+		return false
+	}
+	m.env.Logger().Info("No segment of the log is set aside any more", "partition", tp)
+	return true
+}
+
+// describe names the first segment that stays, or else the first that waits.
+func (a *asideLog) describe() string {
+	s, why := a.segments[0], "the log has not reached its end again"
+	if i := slices.IndexFunc(a.segments, func(s *aside.Segment) bool { return s.State == aside.Kept }); i >= 0 {
+		s, why = a.segments[i], a.segments[i].Reason
+	}
+	return fmt.Sprintf("segments: %d, such as %s: %s", len(a.segments), s.Path, why)
+}
+
+// DeleteAsideSegments deletes the segments that recovery has set aside in a log of a deleted topic. Call it before Delete.
+func (m *Manager) DeleteAsideSegments(tp storage.TopicPartition, topicID uuid.UUID) {
+	for _, e := range []*entry{m.entry(tp), m.find(tp, futureLog)} {
+		if e == nil || e.log.TopicID() != topicID {
+			continue
+		}
+		for _, path := range e.log.SegmentsSetAside() {
+			if err := m.fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				m.env.Logger().Warn("Cannot remove a segment of a deleted topic; it will stay in a stray log", "file", path, "error", err)
+			}
+		}
+	}
+}
+
+// spareAsideSegments turns the directory of a deleted log into a stray log if it has such segments, and
+// removes only the log's own files. It reports whether it has done so.
+func (m *Manager) spareAsideSegments(path string) (isSpared bool, err error) {
+	files, err := m.fsys.ReadDir(path)
+	isAside := func(f fs.DirEntry) bool { return strings.HasSuffix(f.Name(), layout.AsideSuffix) }
+	if err != nil || !slices.ContainsFunc(files, isAside) {
+		return false, err
+	}
+	for _, f := range files {
+		if isAside(f) || f.Name() == layout.PartitionMetadataFile {
+			continue
+		}
+		if err := m.fsys.RemoveAll(filepath.Join(path, f.Name())); err != nil {
+			return false, err
+		}
+	}
+	name := strings.TrimSuffix(path, layout.DeleteDirSuffix) + layout.StrayDirSuffix
+	if err := m.fsys.Rename(path, name); err != nil {
+		return false, err
+	}
+	m.env.Logger().Warn("Keeping the segments that were set aside in a log that has moved or was replaced; "+
+		"read them with ottla dump-log, produce again what is needed, and remove the directory", "dir", name)
+	return true, nil
+}
