@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,27 +135,25 @@ func TestTheCheckpointCountsAsFarAsTheLogConfirmsIt(t *testing.T) {
 	}
 }
 
-// The checkpoint's entry comes from before the change, as if the power had failed before it was written.
+// Until the checkpoint is rewritten, only the mark says that the log must be compacted again.
 func TestALoweredCleanedOffsetSurvivesAPowerCut(t *testing.T) {
-	for seed := range 20 {
-		c := newCompactingNode(t, nil, nil)
-		l := c.log("t")
-		c.fill(l, 20)
-		c.w.RunFor(3*time.Second + time.Duration(seed)*time.Second)
-		before := c.checkpoint()
-		c.do(func() {
-			if err := l.Flush(); err != nil {
-				t.Fatal(err)
-			}
-			if err := l.CompactAgainFrom(3); err != nil {
-				t.Fatal(err)
-			}
-		})
-		c.node.Crash()
-		files := c.copyOfLog()
-		files["/logs/"+layout.CleanerCheckpoint] = []byte(before)
-		if got := c.restartWith(files).CleanedOffset(); got != 3 {
-			t.Fatalf("the log is compacted to %d", got)
+	c := newCompactingNode(t, nil, nil)
+	l := c.log("t")
+	c.fill(l, 20)
+	c.w.RunFor(3 * time.Second)
+	before := c.checkpoint()
+	c.do(func() {
+		if err := l.CompactAgainFrom(3); err != nil {
+			t.Fatal(err)
 		}
+		if unsynced := c.node.Disk().Unsynced(); slices.Contains(unsynced, cleanedLogDir+layout.CleanedMark(3)) {
+			t.Errorf("not durable: %v", unsynced)
+		}
+		c.node.Crash()
+	})
+	files := c.copyOfLog()
+	files["/logs/"+layout.CleanerCheckpoint] = []byte(before)
+	if got := c.restartWith(files).CleanedOffset(); got != 3 {
+		t.Errorf("the log is compacted to %d", got)
 	}
 }

@@ -387,7 +387,8 @@ func (h *sharedHistory) load() {
 		}
 	})
 	h.w.RunUntil(time.Hour, func() bool { return loaded || h.offline || !h.node.Alive() })
-	if all := o.Conditions.All(); len(all) > 0 {
+	isOfACrash := func(c condition.Condition) bool { return c.Kind == condition.SegmentsSetAside }
+	if all := slices.DeleteFunc(o.Conditions.All(), isOfACrash); len(all) > 0 {
 		h.fail("a crash is taken for damage: %v", all)
 	}
 	if !loaded {

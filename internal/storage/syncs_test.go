@@ -205,9 +205,14 @@ var otherSyncs = map[string]string{
 	"loader.repairTail syncDir":              "no history changes a segment after a clean shutdown",
 	"loader.saveCopy syncDir":                "only an operator reads the copy",
 	"Log.RestartAfter syncDir":               "no history is tiered, and an empty segment holds nothing",
-	"Log.removeFirst syncDir":                "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
+	"Log.removeFirst SyncDir":                "TestAProducerOutlivesItsSegmentAndAPowerCut and TestReturnedSegmentsAreNoHole need it",
 	"Log.removeFirst syncSnapshots":          "TestAProducerOutlivesItsSegmentAndAPowerCut needs it",
-	"Log.syncRecoveredEpochs SyncDir":        "TestARollAfterRecoveryMakesTheEpochsDurable needs it",
+	"Log.markRoll syncDir":                   "TestPowerCutLeavesAPrefix needs it",
+	"Log.advancePrefix SyncDir":              "TestGapsThatAreNoHoles needs it",
+	"Log.markGap syncDir":                    "TestTheJournalDoesNotOutrunAGapMark needs it",
+	"Log.lowerCleanedOffset syncDir":         "TestALoweredCleanedOffsetSurvivesAPowerCut needs it",
+	"loader.forgetNotedHoles syncDir":        "no history has the note of an earlier release",
+	"Remove SyncDir":                         "a segment that a crash brings back is still set aside, and is compared again",
 	"loader.removeOrphans syncDir":           "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
 	"Segment.MarkDeleted SyncDir":            "TestCrashWhileSegmentsAreDeleted needs it",
 	"replacement.open SyncDir":               "a copy that is alone after a crash takes the name of the log then",
@@ -222,7 +227,9 @@ var otherSyncs = map[string]string{
 }
 
 // rareSeeds names later seeds for the syncs that none of the first thirty needs. Find one with -seeds.
-var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}, "RemoveCleanShutdown SyncDir": {50}, "Log.removeLast syncDir": {31}}
+var rareSeeds = map[string][]uint64{
+	"Log.ReplaceSegments SyncDir": {129}, "RemoveCleanShutdown SyncDir": {50}, "Log.removeLast syncDir": {31}, "Manager.create SyncDir": {44},
+}
 
 // breaks returns the failure that some seed produces without the sync.
 func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -73,11 +74,19 @@ func (s *Segment) removeIfHeld(fsys env.FS, f env.File, log *storage.Log) error 
 	if log.Unusable() { // then it has not been flushed
 		return nil
 	}
-	if err := fsys.Remove(s.Path); err != nil {
+	if err := Remove(fsys, s.Path); err != nil {
 		return err
 	}
 	s.State = Gone
 	return nil
+}
+
+// Remove durably removes such a file, if it exists.
+func Remove(fsys env.FS, path string) error {
+	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(path))
 }
 
 // survey finds the end of the intact batches. It fails if more than one torn batch follows them.

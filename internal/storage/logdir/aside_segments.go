@@ -1,7 +1,6 @@
 package logdir
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -129,7 +128,7 @@ func (m *Manager) DeleteAsideSegments(tp storage.TopicPartition, topicID uuid.UU
 			continue
 		}
 		for _, path := range e.log.SegmentsSetAside() {
-			if err := m.fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := aside.Remove(m.fsys, path); err != nil {
 				m.env.Logger().Warn("Cannot remove a segment of a deleted topic; it will stay in a stray log", "file", path, "error", err)
 			}
 		}
