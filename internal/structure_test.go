@@ -191,7 +191,7 @@ cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, metadata/registration < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
-cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
+cli/command, cli/java, metadata, protocol, record, storage/layout, /schemas < cli/dump;
 cli/dump < cli/console;
 observe/diagnosis < cli/group < cli/health;
 cli/quorum, cli/dump, cli/group, cli/health < cli/metadatalog;
