@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -105,7 +106,7 @@ func TestOneHistoryOneImage(t *testing.T) {
 			}
 			check := func(how string, img *Image) {
 				t.Helper()
-				if diff := cmp.Diff(want, flatten(img)); diff != "" {
+				if diff := cmp.Diff(want, flatten(img), cmpopts.IgnoreUnexported(Topic{})); diff != "" {
 					t.Errorf("%s (-record by record +%s):\n%s", how, how, diff)
 				}
 			}
@@ -273,7 +274,7 @@ func TestInconsistentRecords(t *testing.T) {
 		if err := d.Replay(rec); err == nil {
 			t.Errorf("%T was accepted", rec)
 		}
-		if diff := cmp.Diff(flatten(img), flatten(d.Apply(img.Provenance))); diff != "" {
+		if diff := cmp.Diff(flatten(img), flatten(d.Apply(img.Provenance)), cmpopts.IgnoreUnexported(Topic{})); diff != "" {
 			t.Errorf("%T left a trace:\n%s", rec, diff)
 		}
 	}

@@ -23,6 +23,8 @@ type Topic struct {
 	ID   uuid.UUID
 	// Partitions is indexed by partition id.
 	Partitions []*Partition
+	// uncleanElections is indexed by partition id. It is not in snapshots; see UncleanElection.
+	uncleanElections map[int32]UncleanElection
 }
 
 // Partition is a partition's registration. It is immutable, and may share its slices with other

@@ -81,7 +81,24 @@ type ReportedLog struct {
 	// Epochs begins with the epoch of the last committed record. The last one may have no records.
 	StartOffset int64
 	Epochs      []ReportedEpoch
+	// Start travels in another tagged field.
+	Start StartEvidence
 }
+
+// StartEvidence says what a broker knows about a log's start offset.
+type StartEvidence int8
+
+const (
+	// StartUnreported comes from a release that neither confirms deletions nor repeats them.
+	StartUnreported StartEvidence = iota
+	// StartUnconfirmed is the start of a log that may have lost its first segments.
+	StartUnconfirmed
+	// StartConfirmed is a start that a deletion has set.
+	StartConfirmed
+)
+
+// startEvidenceTag is the tagged field of a ReportRequest that has one byte of StartEvidence for each log.
+const startEvidenceTag = 20371
 
 // ReportedEpoch is a leader epoch of a log, and the offset at which it starts.
 type ReportedEpoch struct {
@@ -138,8 +155,26 @@ func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
 		}
 		e.EndTag(start)
 	}
-	e.EndTags(&tags, h.Released.tags())
+	e.EndTags(&tags, append(h.Released.tags(), m.startEvidenceTags()...))
 	return e.Result("ReportRequest", version)
+}
+
+func (m *ReportRequest) startEvidenceTags() []wire.Tag {
+	if len(m.Logs) == 0 {
+		return nil
+	}
+	value := make([]byte, len(m.Logs))
+	for i, l := range m.Logs {
+		value[i] = byte(l.Start)
+	}
+	return []wire.Tag{{Number: startEvidenceTag, Value: value}}
+}
+
+func (m *ReportRequest) decodeStartEvidence(d *wire.Decoder) (ok bool) {
+	for i := range m.Logs {
+		m.Logs[i].Start = StartEvidence(d.Int8())
+	}
+	return !d.Failed()
 }
 
 // Decode reads the request.
@@ -165,6 +200,9 @@ func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
 	for _, tag := range tags {
 		if tag.Number == logEpochsTag && !m.decodeLogEpochs(wire.NewDecoder(tag.Value)) {
 			d.Fail("malformed leader epochs")
+		}
+		if tag.Number == startEvidenceTag && !m.decodeStartEvidence(wire.NewDecoder(tag.Value)) {
+			d.Fail("malformed evidence of log start offsets")
 		}
 	}
 	if d.Failed() {

@@ -68,7 +68,8 @@ type publisher struct {
 	watchesHealth bool
 	reported      map[protocol.PartitionID]bool
 	// replaced holds the replicas that were assigned to another log directory than this broker's when
-	// it started, until they are back in the ISR.
+	// it started, until they are back in the ISR. A restart forgets them. The controller still knows
+	// an emptied log then, because it has no leader epoch.
 	replaced map[protocol.PartitionID]bool
 }
 
@@ -154,6 +155,10 @@ func (p *publisher) logToReport(id protocol.PartitionID, state *image.Partition)
 func describeLog(log replica.Log) protocol.ReportedLog {
 	extent := log.Extent()
 	l := protocol.ReportedLog{LastEpoch: -1, StartOffset: extent.Start, EndOffset: extent.End, HighWatermark: log.HighWatermark()}
+	l.Start = protocol.StartUnconfirmed
+	if log.IsStartConfirmed() {
+		l.Start = protocol.StartConfirmed
+	}
 	for _, e := range extent.Epochs[max(len(extent.Epochs)-maxEpochsPerLog, 0):] {
 		if e.Start < l.HighWatermark {
 			l.Epochs = l.Epochs[:0]

@@ -50,6 +50,8 @@ type Builder struct {
 	UncleanShutdownReplicas []int32
 	// BumpLeaderEpoch starts a new leader epoch even if the leader stays.
 	BumpLeaderEpoch bool
+	// MissedDeletion is set by CompareLogs if the replica that it elects still has deleted records.
+	MissedDeletion registration.Deletion
 
 	TargetISR           []int32
 	TargetReplicas      []int32
@@ -178,6 +180,7 @@ func (b *Builder) tryElection(r *metadata.PartitionChangeRecord) {
 		// The new leader's log is now authoritative. Other replicas must truncate to it before they
 		// rejoin the ISR.
 		r.Isr = []int32{leader}
+		b.MissedDeletion.AddTo(r)
 		if b.Partition.LeaderRecoveryState != registration.Recovering {
 			r.LeaderRecoveryState = registration.Recovering
 		}

@@ -80,7 +80,7 @@ func (c Comparison) decideWithoutMissing(best Replica) (Outcome, int32) {
 		return NotCompared, registration.NoLeader // the last leader's reports do not arrive
 	case last.Log == nil || !best.Online:
 		return Wait, registration.NoLeader
-	case best.Log.EndOffset == 0 && last.Log.Replaced:
+	case best.Log.EndOffset == 0 && last.Log.isStandIn():
 		return Wait, registration.NoLeader // the partition may have data, on a missing replica
 	}
 	return BestOfSome, best.Broker
@@ -90,6 +90,7 @@ func (c Comparison) decideWithoutMissing(best Replica) (Outcome, int32) {
 //
 //  1. The last leader had every committed record, and a crash can only have shortened its log. Only
 //     logs that continue what it still has are considered, so it wins whenever it has lost nothing.
+//     A log that has committed records of a later epoch is considered too.
 //  2. A log drops out if it lacks a record that another log knows to be committed.
 //  3. The highest last epoch wins, and then the highest end offset. Among equal logs, best prefers
 //     one that is online, the last leader's, the one with the most deleted records, and the first.
@@ -99,9 +100,11 @@ func (c Comparison) best(candidates []Replica) (best Replica, anyReported bool) 
 		return Replica{}, false
 	}
 	// In a replaced directory, the last leader has another log than the one that it led with.
-	if i := slices.IndexFunc(reported, func(r Replica) bool { return r.Broker == c.LastLeader && !r.Log.Replaced }); i >= 0 {
+	if i := slices.IndexFunc(reported, func(r Replica) bool { return r.Broker == c.LastLeader && !r.Log.isStandIn() }); i >= 0 {
 		last := reported[i].Log
-		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log != last && !r.Log.continues(last) })
+		reported = slices.DeleteFunc(reported, func(r Replica) bool {
+			return r.Log != last && !r.Log.continues(last) && !r.Log.outdates(last)
+		})
 	}
 	complete := slices.DeleteFunc(slices.Clone(reported), func(r Replica) bool {
 		return slices.ContainsFunc(reported, func(other Replica) bool { return r.Log.lacksCommitted(other.Log) })

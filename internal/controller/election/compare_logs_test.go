@@ -56,7 +56,13 @@ func TestComparison(t *testing.T) {
 			replicas: []Replica{{Broker: 1, Log: ends(1, 9)}, online(3, ends(1, 5))}, timedOut: true, outcome: Wait, leader: -1,
 		},
 		"an empty partition": {
-			replicas: []Replica{down(1), online(3, ends(-1, 0))}, timedOut: true, outcome: BestOfSome, leader: 3,
+			replicas: []Replica{down(1), online(3, ends(0, 0))}, timedOut: true, outcome: BestOfSome, leader: 3,
+		},
+		"an empty replacement that has restarted": {
+			replicas: []Replica{down(1), online(3, ends(-1, 0))}, timedOut: true, outcome: Wait, leader: -1,
+		},
+		"an old copy with uncommitted records, against a committed epoch": {
+			replicas: all(inEpoch5(103), ends(4, 90), ends(4, 110)), outcome: BestOfAll, leader: 1,
 		},
 		"an empty replacement": {replicas: []Replica{down(1), online(3, replaced)}, timedOut: true, outcome: Wait, leader: -1},
 		"an unclean election ignores who is offline": {

@@ -20,7 +20,17 @@ type Log struct {
 	StartOffset, EndOffset, HighWatermark int64
 	// Replaced is set if the replica has lost its log directory, and has started again elsewhere.
 	Replaced bool
+	// IsStartConfirmed is set if a deletion has moved StartOffset there. It is not set if the log
+	// merely begins there, as it would after the loss of its first segments.
+	IsStartConfirmed bool
+	// RepeatsDeletions is set if the broker's release acts on a registration.Deletion.
+	RepeatsDeletions bool
 }
+
+// isStandIn reports whether the last leader's log may be another than the one that it led with. A
+// leader stores its epoch even if it appends nothing. So a log without any epoch or record was
+// created after its broker led, however often that broker has restarted since.
+func (l *Log) isStandIn() bool { return l.Replaced || (l.EndOffset == 0 && len(l.Epochs) == 0) }
 
 // latestEpoch returns the last epoch, which may have no records.
 func (l *Log) latestEpoch() int32 { return l.epochBefore(l.EndOffset + 1) }
@@ -43,6 +53,10 @@ func (l *Log) holds(other *Log, end int64) bool {
 	return l.EndOffset >= end && (l.HighWatermark >= end || epoch == noEpoch || own == noEpoch || own == epoch)
 }
 
+// outdates reports whether l has committed records of a later epoch than the other log has seen. If
+// the two disagree, the other log is then an old copy, as after a restore of its disk.
+func (l *Log) outdates(other *Log) bool { return l.epochBefore(l.HighWatermark) > other.latestEpoch() }
+
 // continues reports whether the last leader's log may be what a crash has left of l.
 func (l *Log) continues(lastLeader *Log) bool {
 	return l.latestEpoch() >= lastLeader.latestEpoch() && l.holds(lastLeader, lastLeader.EndOffset)
@@ -51,7 +65,7 @@ func (l *Log) continues(lastLeader *Log) bool {
 // lacksCommitted reports whether l lacks a record below the other log's high watermark. The other
 // log does not count if l has committed records of a later epoch, as after an unclean election.
 func (l *Log) lacksCommitted(other *Log) bool {
-	return !l.holds(other, other.HighWatermark) && l.epochBefore(l.HighWatermark) <= other.latestEpoch()
+	return !l.holds(other, other.HighWatermark) && !l.outdates(other)
 }
 
 // compare orders logs by the epoch of their last record, then by end offset. If either has no such

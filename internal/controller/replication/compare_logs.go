@@ -31,9 +31,8 @@ type logReports struct {
 	// neverReports holds the broker epoch of each broker whose heartbeats say that it sends no reports.
 	neverReports map[int32]int64
 	byPartition  map[topicPartition][]logReport
-	// waitingSince holds the partitions whose election waits for a report, with the monotonic time at
-	// which it began to wait.
-	waitingSince map[electionKey]time.Duration
+	// waits holds the partitions whose election waits for a report.
+	waits map[electionKey]electionWait
 	// bestOfAll holds the partitions whose new leader was chosen among all replicas, until
 	// ReportUncleanElections sees the record.
 	bestOfAll map[topicPartition]bool
@@ -55,15 +54,15 @@ type logReport struct {
 func newLogReports() logReports {
 	return logReports{
 		neverReports: map[int32]int64{}, byPartition: map[topicPartition][]logReport{},
-		waitingSince: map[electionKey]time.Duration{}, bestOfAll: map[topicPartition]bool{},
+		waits: map[electionKey]electionWait{}, bestOfAll: map[topicPartition]bool{},
 	}
 }
 
 // forget drops the state of a partition that has a leader again, or was deleted.
 func (r *logReports) forget(tp topicPartition) {
 	delete(r.byPartition, tp)
-	delete(r.waitingSince, electionKey{tp, false})
-	delete(r.waitingSince, electionKey{tp, true})
+	delete(r.waits, electionKey{tp, false})
+	delete(r.waits, electionKey{tp, true})
 }
 
 // Deactivate drops the state that only the active controller keeps.
@@ -105,7 +104,10 @@ func (m *Manager) AddLogReports(broker cluster.Incarnation, logs []protocol.Repo
 
 // electionLog converts a report. A broker that sends no list of epochs still names the last one.
 func electionLog(l protocol.ReportedLog) election.Log {
-	log := election.Log{StartOffset: l.StartOffset, EndOffset: l.EndOffset, HighWatermark: l.HighWatermark, Replaced: l.Replaced}
+	log := election.Log{
+		StartOffset: l.StartOffset, EndOffset: l.EndOffset, HighWatermark: l.HighWatermark, Replaced: l.Replaced,
+		IsStartConfirmed: l.Start == protocol.StartConfirmed, RepeatsDeletions: l.Start != protocol.StartUnreported,
+	}
 	for _, e := range l.Epochs {
 		log.Epochs = append(log.Epochs, election.Epoch(e))
 	}
@@ -125,12 +127,15 @@ func (m *Manager) compareLogs(b *election.Builder) (leader int32, decided bool) 
 		return p.Replicas[0], true // also if a change of min.insync.replicas has cleared the last known leader
 	}
 	key, now := electionKey{tp, b.Election == election.Unclean}, m.Monotonic()
-	since, isWaiting := m.reports.waitingSince[key]
+	wait, isWaiting := m.reports.waits[key]
+	if !isWaiting {
+		wait.since = now
+	}
 	timeout := m.ReportTimeout
 	if key.unclean {
 		timeout = min(timeout, uncleanReportTimeout)
 	}
-	c := election.Comparison{LastLeader: registration.NoLeader, Unclean: key.unclean, TimedOut: isWaiting && now-since >= timeout}
+	c := election.Comparison{LastLeader: registration.NoLeader, Unclean: key.unclean}
 	if len(p.LastKnownELR) == 1 {
 		c.LastLeader = p.LastKnownELR[0]
 	}
@@ -146,18 +151,20 @@ func (m *Manager) compareLogs(b *election.Builder) (leader int32, decided bool) 
 			c.Replicas = append(c.Replicas, election.Replica{Broker: id})
 		}
 	}
+	wait.update(c.Replicas, now)
+	c.TimedOut = isWaiting && now-wait.latestStart() >= timeout
 
 	outcome, leader := c.Decide()
 	delete(m.reports.bestOfAll, tp)
-	switch {
-	case outcome != election.Wait:
-		delete(m.reports.waitingSince, key)
-	case !isWaiting:
-		m.reports.waitingSince[key] = now
+	if outcome == election.Wait {
+		m.reports.waits[key] = wait
+	} else {
+		delete(m.reports.waits, key)
 	}
 	if outcome == election.BestOfAll && len(c.Replicas) == len(b.TargetReplicas) {
 		m.reports.bestOfAll[tp] = true
 	}
+	b.MissedDeletion = c.MissedDeletion(leader)
 	return leader, outcome != election.NotCompared
 }
 
@@ -173,19 +180,19 @@ func (m *Manager) reportedLog(tp topicPartition, p *partition, broker *cluster.B
 }
 
 // IsAwaitingReports reports whether any election waits for a replica.
-func (m *Manager) IsAwaitingReports() bool { return len(m.reports.waitingSince) > 0 }
+func (m *Manager) IsAwaitingReports() bool { return len(m.reports.waits) > 0 }
 
 // AwaitedReplicas returns the number of partitions whose election has waited for at least minWait,
 // and the sorted brokers that they wait for.
 func (m *Manager) AwaitedReplicas(minWait time.Duration) (partitions int, brokers []int32) {
 	missing, now := map[int32]bool{}, m.Monotonic()
-	for key, since := range m.reports.waitingSince {
+	for key, wait := range m.reports.waits {
 		_, p := m.find(key.topicPartition)
-		if p == nil || p.HasLeader() || key.unclean && now-since > 2*uncleanReportTimeout {
-			delete(m.reports.waitingSince, key) // the change or the request that began the wait has failed
+		if p == nil || p.HasLeader() || (key.unclean && now-wait.latestStart() > 2*uncleanReportTimeout) {
+			delete(m.reports.waits, key) // the change or the request that began the wait has failed
 			continue
 		}
-		if key.unclean || now-since < minWait {
+		if key.unclean || now-wait.since < minWait {
 			continue
 		}
 		partitions++
@@ -207,13 +214,13 @@ func (m *Manager) logComparedElections(partitions []string, leaders []int32) {
 	}
 }
 
-// undeletedBy returns the offset below which the elected replica has records that the partition's last
-// leader has deleted, or 0 if it has none. That replica was away during the deletion.
-func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) int64 {
+// undeletedBy returns the offset below which the replica that r elects will serve records that the
+// partition's last leader no longer has, or 0 if there are none.
+func (m *Manager) undeletedBy(r *metadata.PartitionChangeRecord, tp topicPartition, p *partition) int64 {
 	if len(p.LastKnownELR) != 1 {
 		return 0
 	}
-	last, next := m.cluster.Broker(p.LastKnownELR[0]), m.cluster.Broker(elected)
+	last, next := m.cluster.Broker(p.LastKnownELR[0]), m.cluster.Broker(r.Leader)
 	if last == nil || next == nil {
 		return 0
 	}
@@ -221,16 +228,20 @@ func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) in
 	if lastLog == nil || nextLog == nil || nextLog.StartOffset >= min(lastLog.StartOffset, nextLog.EndOffset) {
 		return 0
 	}
+	if nextLog.RepeatsDeletions && registration.DeletionIn(r).Offset >= lastLog.StartOffset {
+		return 0
+	}
 	return min(lastLog.StartOffset, nextLog.EndOffset) // new records get the offsets from the log end on
 }
 
-// logUndeleted warns of elections that have made deleted records readable again. The controller does not
-// repeat the deletion, because the last leader's log start offset may be part of what its crash has damaged.
+// logUndeleted warns of elections that may have made deleted records readable again: the last leader's
+// log start offset is unconfirmed and may come from damage, or the new leader's release cannot repeat a deletion.
 func (m *Manager) logUndeleted(partitions []string, offsets []int64) {
 	for len(partitions) > 0 { // the operator needs every offset
 		n := min(len(partitions), logattr.MaxItems)
-		m.logger.Warn("Elected replicas that still have deleted records; run delete-records with these offsets to delete them again",
-			"reason", "the last leader has lost later records, and these replicas were away during the deletion", "count", n,
+		m.logger.Warn("Elected replicas that still have deleted records, or records that the last leader has lost; "+
+			"if you had deleted them, run delete-records with these offsets",
+			"reason", "the last leader's log starts later, and no deletion is confirmed or a broker is too old to repeat it", "count", n,
 			"partitions", logattr.List(partitions[:n]), "offsets", logattr.List(offsets[:n]))
 		partitions, offsets = partitions[n:], offsets[n:]
 	}

@@ -106,7 +106,7 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 		return !m.health.isDemoted(broker) && !m.health.handsOver(broker, t.ID, id)
 	})
 	record, changed := builder.Build()
-	_, awaitsReports := m.reports.waitingSince[electionKey{topicPartition{t.ID, id}, true}]
+	_, awaitsReports := m.reports.waits[electionKey{topicPartition{t.ID, id}, true}]
 	switch {
 	case awaitsReports && electionType == election.Unclean:
 		return record, ErrAwaitingReports

@@ -56,7 +56,7 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (count int)
 		if p == nil || !electsUncleanly(r, p) {
 			continue
 		}
-		if offset := m.undeletedBy(r.Leader, tp, p); offset > 0 {
+		if offset := m.undeletedBy(r, tp, p); offset > 0 {
 			undeleted, deletedTo = append(undeleted, t.partitionName(r.PartitionId)), append(deletedTo, offset)
 		}
 		if m.reports.bestOfAll[tp] {

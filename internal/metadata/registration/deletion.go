@@ -1,0 +1,44 @@
+package registration
+
+import (
+	"encoding/binary"
+
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+)
+
+// deletionTag is the field of an election's PartitionChangeRecord that has a Deletion. Kafka skips it.
+const deletionTag = 20370
+
+const offsetBytes, deletionBytes = 8, 12
+
+// Deletion says that a partition's records below Offset were deleted, as far as their leader epoch is at
+// most LastEpoch. A record of a later epoch is live: an unclean election has given its offset out again.
+// The statement therefore stays true, and a broker may act on it at any later time.
+type Deletion struct {
+	Offset    int64
+	LastEpoch int32
+}
+
+// AddTo puts the deletion into the record of an election, unless it is zero.
+func (d Deletion) AddTo(r *metadata.PartitionChangeRecord) {
+	if d.Offset == 0 {
+		return
+	}
+	value := binary.BigEndian.AppendUint64(nil, uint64(d.Offset))
+	value = binary.BigEndian.AppendUint32(value, uint32(d.LastEpoch))
+	r.UnknownTags = append(r.UnknownTags, wire.Tag{Number: deletionTag, Value: value})
+}
+
+// DeletionIn returns the deletion that a record carries, or the zero value.
+func DeletionIn(r *metadata.PartitionChangeRecord) Deletion {
+	for _, tag := range r.UnknownTags {
+		if tag.Number == deletionTag && len(tag.Value) >= deletionBytes {
+			return Deletion{
+				Offset:    int64(binary.BigEndian.Uint64(tag.Value)),
+				LastEpoch: int32(binary.BigEndian.Uint32(tag.Value[offsetBytes:])),
+			}
+		}
+	}
+	return Deletion{}
+}
