@@ -246,6 +246,21 @@ groups:
           summary: "{{ $labels.instance }} keeps records that a crash has cut off its logs."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlasegmentssetaside
 
+      - alert: OttlaTruncatedRecords
+        expr: ottla_conditions{kind="truncated_records"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has set aside records that a leader had lost, and that may have been committed."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatruncatedrecords
+
+      - alert: OttlaTruncationBlocked
+        expr: ottla_conditions{kind="truncation_blocked"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A replica on {{ $labels.instance }} stays out of sync, because it cannot set records aside."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatruncationblocked
+
       - alert: OttlaClockDisagrees
         expr: ottla_conditions{kind="clock_disagrees"} > 0
         for: 1m

@@ -9,6 +9,8 @@ const (
 	DamagedReplica        Kind = "damaged_replica"
 	DamagedJournal        Kind = "damaged_journal"
 	RecopyingReplica      Kind = "recopying_replica"
+	TruncatedRecords      Kind = "truncated_records"
+	TruncationBlocked     Kind = "truncation_blocked"
 	TombstonesHeld        Kind = "tombstones_held"
 	DoubtedLogStart       Kind = "doubted_log_start"
 	SegmentsSetAside      Kind = "segments_set_aside"
@@ -65,6 +67,16 @@ var Kinds = []Description{
 		Kind:    RecopyingReplica,
 		Summary: "A replica of a compacted topic may have missed deletions, and is copied again",
 		Remedy:  "Keep the other replicas running until it is back in the ISR",
+	},
+	{
+		Kind:    TruncatedRecords,
+		Summary: "A follower has set aside records that its leader had lost; they may have been committed, and consumers no longer get them",
+		Remedy:  "Read the truncated.*-stray directories with ottla dump-log, produce the records that you need again, and then remove the directories",
+	},
+	{
+		Kind:    TruncationBlocked,
+		Summary: "A follower stays out of sync, because it cannot set aside the records that its leader has lost",
+		Remedy:  "Free space in its log directory, or check that disk; the follower continues by itself",
 	},
 	{
 		Kind: TombstonesHeld, Routine: true,

@@ -1,21 +1,14 @@
 package node
 
 import (
-	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage/layout"
 )
-
-// strayRecheck is how often a broker that has stray logs checks whether they have been removed.
-const strayRecheck = time.Minute
 
 // hazardPublisher reports what a broker cannot correct by itself: a setting that gives less protection
 // than its file says, an address that other brokers have too, and stray logs.
@@ -35,7 +28,7 @@ func (p *hazardPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 // OnMetadataUpdate runs after the broker's publisher, which sets stray logs aside on the first image.
 func (p *hazardPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
 	if !p.sawFirstImage {
-		p.n.env.Go("find stray logs", p.findStrays)
+		p.n.env.Go("find stray logs", p.n.findStrays)
 	}
 	if !p.sawFirstImage || len(d.Configs()) > 0 || len(d.Features()) > 0 {
 		p.checkSettings(img)
@@ -87,25 +80,5 @@ func (p *hazardPublisher) checkSettings(img *image.Image) {
 		p.n.conditions.Clear(condition.UnsafeSetting, condition.Subject{})
 	} else {
 		p.n.conditions.Raise(condition.UnsafeSetting, condition.Subject{}, strings.Join(reasons, "; "))
-	}
-}
-
-// findStrays updates the conditions of stray logs. The log manager has logged them already. It lists
-// directories, so it runs as a job.
-func (p *hazardPublisher) findStrays() {
-	found := false
-	for _, dir := range p.n.cfg.LogDirs {
-		entries, _ := p.n.env.FS().ReadDir(dir) // a failed directory is reported as offline
-		subject := condition.Subject{Directory: dir}
-		if strays := slices.DeleteFunc(layout.Strays(entries), p.n.logs.IsSetAside); len(strays) > 0 {
-			// The names are left out, because a viewer may lack access to their topics.
-			p.n.conditions.Raise(condition.StrayLog, subject, fmt.Sprintf("stray logs: %d", len(strays)))
-			found = true
-		} else {
-			p.n.conditions.Clear(condition.StrayLog, subject)
-		}
-	}
-	if found && !p.n.isStopping() {
-		p.n.env.AfterFunc(strayRecheck, func() { p.n.env.Go("find stray logs", p.findStrays) })
 	}
 }

@@ -125,6 +125,8 @@ type Node struct {
 
 	applied appliedPublisher
 
+	strayRecheckPlanned atomic.Bool // see findStrays
+
 	mu              sync.Mutex
 	addresses       map[string]string // by listener
 	stopping        bool

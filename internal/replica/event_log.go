@@ -29,7 +29,7 @@ func (r isrRemovals) log(logger *slog.Logger, reason string) {
 // logLostRecords warns that a follower has truncated records below its high watermark. The caller
 // holds p.mu for reading.
 func (p *Partition) logLostRecords(newEnd, highWatermark int64) {
-	p.m.env.Logger().Warn("Discarded committed records that the leader lacks; check for an unclean election",
+	p.m.env.Logger().Warn("Discarded committed records that the leader lacks, after setting them aside; check for an unclean election",
 		"topic", p.Topic, "partition", p.Index, "offset", newEnd, "highWatermark", highWatermark,
 		"leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch)
 }

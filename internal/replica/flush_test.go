@@ -135,6 +135,10 @@ func TestLoweredHighWatermarkIsCheckpointed(t *testing.T) {
 	w, p := following(t)
 	must(t, p.AppendAsFollower(0, 0, answerOf(3, 0, leaderBatch(0, 0, 3))))
 	w.sim.RunFor(6 * time.Second) // past replica.high.watermark.checkpoint.interval.ms
+	if err := p.TruncateDiverged(0, 0, 0); !errors.Is(err, ErrSettingAside) {
+		t.Fatalf("the truncation of committed records returns %v", err)
+	}
+	w.sim.RunFor(time.Second)
 	must(t, p.TruncateDiverged(0, 0, 0))
 	must(t, p.AppendAsFollower(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
 	w.sim.RunFor(6 * time.Second)

@@ -63,6 +63,8 @@ type Config struct {
 	CompactionHold       time.Duration
 	// Conditions, which may be nil, receives the conditions of the replicas.
 	Conditions *condition.Set
+	// OnSetAside, if set, is called after a follower has set records aside. It may block.
+	OnSetAside func()
 	// Balancer may be nil.
 	Balancer Balancer
 	// Tier is nil unless tiered storage is enabled.
@@ -157,6 +159,11 @@ type Manager struct {
 	streamBudgets   *flow.Budgets
 	isLeaving       atomic.Bool  // see BeginShutdown
 	nextSlowWarning atomic.Int64 // see warnOfSlowFollowers
+	// setAsideMu is held while records are set aside, so that two copies do not count on the same free
+	// space, and so that Close can wait for a copy.
+	setAsideMu sync.Mutex
+	// repeatedDeletions lists the partitions for checkpointRepeatedDeletions. applyMu guards it.
+	repeatedDeletions []TopicPartition
 
 	applyMu sync.Mutex                  // held while an image is applied; taken before all other locks
 	img     atomic.Pointer[image.Image] // the latest applied image
@@ -319,8 +326,8 @@ func (m *Manager) Close() error {
 	for _, p := range m.All() {
 		p.stop()
 	}
-	m.mirroring.cutMu.Lock() // a cut ends at its next read, and removes its unfinished copy
-	defer m.mirroring.cutMu.Unlock()
+	m.setAsideMu.Lock() // a copy ends at its next read, and removes what it has written
+	defer m.setAsideMu.Unlock()
 	m.logUnconfirmed()
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		return fmt.Errorf("checkpoint high watermarks: %w", err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -29,9 +28,6 @@ type MirrorTopic struct {
 // mirroring is the state of mirrors on one broker.
 type mirroring struct {
 	topics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
-	// cutMu is held while a failback cuts a log, so that two cuts do not count on the same free space, and so
-	// that Close can wait for it.
-	cutMu sync.Mutex
 }
 
 // SetMirrorTopics replaces the mirror topics. The caller must not modify the map afterwards, and must

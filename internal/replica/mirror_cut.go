@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/replica/unmirrored"
@@ -71,8 +70,8 @@ func (p *Partition) markAfterCut(log Log, leaderEpoch int32) error {
 // cut sets records aside, and truncates the log. The caller holds no lock.
 func (p *Partition) cut(log Log, cut MirrorCut) error {
 	m := p.m
-	m.mirroring.cutMu.Lock()
-	defer m.mirroring.cutMu.Unlock()
+	m.setAsideMu.Lock()
+	defer m.setAsideMu.Unlock()
 	if p.isStopped() {
 		return unmirrored.ErrCancelled
 	}
@@ -84,10 +83,7 @@ func (p *Partition) cut(log Log, cut MirrorCut) error {
 		cut.Offset, cut.SaveFrom = 0, 0
 	}
 	if from, end := max(cut.SaveFrom, log.StartOffset()), log.EndOffset(); from < end {
-		if err := p.CheckSpaceToSetAside(log, from); err != nil {
-			return err
-		}
-		dir, err := (&unmirrored.Copy{Env: m.env, Log: log, From: from, End: end, IsCancelled: p.isStopped}).Run()
+		dir, err := p.setAside(&unmirrored.Copy{Env: m.env, Log: log, From: from, End: end, Cause: unmirrored.Failback, IsCancelled: p.isStopped})
 		if err != nil {
 			return err
 		}
@@ -138,15 +134,4 @@ func (p *Partition) finishCut(log Log, leaderEpoch int32, cutErr error) {
 	p.unlock()
 	m.startReplica(m.Image(), p, s, true /* hasNewLog */)
 	m.logs.ReportSummaries()
-}
-
-// CheckSpaceToSetAside returns an error if a copy of the records from an offset on would fill the disk.
-func (p *Partition) CheckSpaceToSetAside(log Log, from int64) error {
-	if from = max(from, log.StartOffset()); from >= log.EndOffset() {
-		return nil
-	}
-	if bytes := unmirrored.Bytes(log, from); !p.m.logs.HasSpaceToStartOver(log, bytes) {
-		return fmt.Errorf("the disk of %s lacks the space to set aside %d bytes", log.Dir(), bytes)
-	}
-	return nil
 }

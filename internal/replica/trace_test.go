@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -323,7 +324,13 @@ func (c *traceCluster) fetch(id int32) (respond func()) {
 				return
 			}
 		}
-		if err := p.ApplyFetched(epoch, position.Offset, &data); err != nil {
+		err := p.ApplyFetched(epoch, position.Offset, &data)
+		if errors.Is(err, ErrSettingAside) { // a fetcher would get the same response again
+			c.printf("%d sets its records aside", id)
+			c.sim.RunUntil(time.Second, func() bool { return !p.ext.lostTail.isBusy.Load() })
+			err = p.ApplyFetched(epoch, position.Offset, &data)
+		}
+		if err != nil {
 			c.printf("%d drops the response: %v", id, err)
 		}
 	}

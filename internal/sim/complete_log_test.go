@@ -138,11 +138,12 @@ func TestTheMostCompleteLogIsElected(t *testing.T) {
 	})
 }
 
-// Broker 2 misses a deletion, and then has the only copy of the records after it.
+// Broker 2 misses a deletion, and then has the only copy of the records after it. Without the
+// deletion guard, no log confirms its start offset, so the deletion is not repeated.
 func TestAnElectionThatBringsDeletedRecordsBackWarns(t *testing.T) {
 	for deletedTo, wantWarnings := range map[int64]int{0: 0, 4: 1} {
 		var trace strings.Builder
-		layout := Layout{Controllers: 1, Brokers: 2, Settings: []string{"min.insync.replicas=1"}}
+		layout := Layout{Controllers: 1, Brokers: 2, Settings: []string{"min.insync.replicas=1", "ottla.deletion.guard.enable=false"}}
 		c, err := NewClusterOf(1, envsim.Options{Trace: &trace}, layout)
 		s := &streamRun{c, t}
 		s.must(err)

@@ -33,7 +33,8 @@ type failureLog struct {
 }
 
 func (l *failureLog) addPartition(state *partitionState, err error) {
-	routine := errors.Is(err, replica.ErrNotFollowing) || errors.Is(err, errRequestFailed) || isMetadataLag(err)
+	routine := errors.Is(err, replica.ErrNotFollowing) || errors.Is(err, replica.ErrSettingAside) ||
+		errors.Is(err, errRequestFailed) || isMetadataLag(err)
 	if routine || state.lastError == err.Error() {
 		return
 	}

@@ -1,7 +1,8 @@
-// Package unmirrored copies the records that a failback removes from a log into a directory of their own,
-// where ottla dump-log can read them.
+// Package unmirrored copies records that are about to be truncated, and may exist nowhere else, into a
+// directory of their own, where ottla dump-log can read them. A failback removes such records, and so does
+// a follower whose leader has lost them.
 //
-// Called by package replica, in a background job. The caller keeps appends and the cleaner away from the log.
+// Called by package replica, in a background job. The caller keeps appends away from the log.
 //
 // Never changes the log, and never overwrites or removes an earlier copy.
 package unmirrored
@@ -12,6 +13,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -23,10 +25,21 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
+// Cause starts the name of a directory with such records. The name ends like that of a stray log, so
+// neither Ottla nor Kafka serves or removes it.
+type Cause string
+
 const (
-	// prefix starts the name of a directory with such records. The name ends like that of a stray
-	// log, so neither Ottla nor Kafka serves or removes it.
-	prefix = "unmirrored."
+	// Failback marks the records that a mirror's new source lacks.
+	Failback Cause = "unmirrored."
+	// Truncation marks the records that a follower's leader lacks.
+	Truncation Cause = "truncated."
+)
+
+// Names reports whether a stray log's directory name is that of a copy with this cause.
+func (c Cause) Names(stray string) bool { return strings.HasPrefix(stray, string(c)) }
+
+const (
 	// fileBytes keeps each file within the size of a segment.
 	fileBytes = 1 << 30
 	readBytes = 4 << 20
@@ -40,18 +53,41 @@ type Copy struct {
 	Env       env.Env
 	Log       *storage.Log
 	From, End int64
+	Cause     Cause
 	// IsCancelled is asked before each read.
 	IsCancelled func() bool
 }
 
-// Run durably copies the batches into a new directory beside the log's, and removes that after an error. After a crash,
-// the next attempt makes another directory, so that it cannot overwrite records that the log has lost meanwhile.
+// Run durably copies the batches into a new directory beside the log's, and removes that after an error.
+// After a crash, the next attempt makes another directory, so that it cannot overwrite records that the log
+// has lost meanwhile.
+//
+// Until the copy is whole, its directory is named like a deleted log's, which the next start removes.
 func (c *Copy) Run() (dir string, err error) {
 	fsys, parent, name := c.Env.FS(), filepath.Dir(c.Log.Dir()), c.Log.TopicPartition()
-	name.Topic = prefix + name.Topic
-	dir = filepath.Join(parent, layout.MarkedDir(name, uuid.Draw(c.Env.Rand().Read), layout.StrayDirSuffix))
+	name.Topic = string(c.Cause) + name.Topic
+	id := uuid.Draw(c.Env.Rand().Read)
+	unfinished := filepath.Join(parent, layout.MarkedDir(name, id, layout.DeleteDirSuffix))
+	dir = filepath.Join(parent, layout.MarkedDir(name, id, layout.StrayDirSuffix))
+	err = c.save(unfinished)
+	if err == nil {
+		err = fsys.Rename(unfinished, dir)
+	}
+	if err == nil {
+		err = fsys.SyncDir(parent)
+	}
+	if err != nil { // the log still has all of its records
+		_ = fsys.RemoveAll(unfinished)
+		_ = fsys.RemoveAll(dir)
+	}
+	return dir, err
+}
+
+// save creates dir, and durably fills it.
+func (c *Copy) save(dir string) (err error) {
+	fsys := c.Env.FS()
 	if err := fsys.Mkdir(dir, 0o755); err != nil {
-		return "", err
+		return err
 	}
 	for next := c.From; next < c.End && err == nil; {
 		next, err = c.saveFile(dir, next)
@@ -60,10 +96,7 @@ func (c *Copy) Run() (dir string, err error) {
 		c.Env.Logger().Warn("The records to set aside are damaged, so their segments are copied whole", "partition", c.Log.TopicPartition(), "error", err)
 		err = c.saveSegments(dir)
 	}
-	if err = errors.Join(err, fsys.SyncDir(dir), fsys.SyncDir(parent)); err != nil {
-		_ = fsys.RemoveAll(dir) // the log still has all of its records
-	}
-	return dir, err
+	return errors.Join(err, fsys.SyncDir(dir))
 }
 
 // saveSegments replaces the contents of dir by the segment files that hold the records.

@@ -45,7 +45,7 @@ const segmentFile = "/logs/t-0/00000000000000000000.log"
 // newCopy returns a copy of the last two of three batches.
 func newCopy(t *testing.T) (*sim.Node, *Copy) {
 	n := sim.NewWorld(1, sim.Options{}).NewNode("n")
-	return n, &Copy{Env: n, Log: newLog(t, n, "/logs/t-0", 0, 0, 0), From: 1, End: 3, IsCancelled: func() bool { return false }}
+	return n, &Copy{Env: n, Log: newLog(t, n, "/logs/t-0", 0, 0, 0), From: 1, End: 3, Cause: Failback, IsCancelled: func() bool { return false }}
 }
 
 func TestACopyIsDurableAndHasOnlyItsRecords(t *testing.T) {
@@ -57,7 +57,7 @@ func TestACopyIsDurableAndHasOnlyItsRecords(t *testing.T) {
 	if !bytes.Equal(saved, log[len(log)/3:]) || Bytes(c.Log, 1) != int64(len(saved)) || !strings.HasPrefix(dir, "/logs/unmirrored.t-0.") {
 		t.Errorf("%s has %d of the log's %d bytes, and Bytes returns %d", dir, len(saved), len(log), Bytes(c.Log, 1))
 	}
-	if unsynced := strings.Join(n.Disk().Unsynced(), " "); strings.Contains(unsynced, prefix) {
+	if unsynced := strings.Join(n.Disk().Unsynced(), " "); strings.Contains(unsynced, string(Failback)) {
 		t.Errorf("a crash could lose %s", unsynced)
 	}
 	if again, err := c.Run(); err != nil || again == dir {
