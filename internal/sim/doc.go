@@ -49,4 +49,12 @@
 //
 //  21. A connection's requests take effect as if they had been sent one at a time.
 //  22. The changes that one broker forwards take effect in the order of their arrival.
+//
+// The seeds that strike disks while a partition has no leader verify these:
+//
+//  23. No broker destroys the last copy of an acknowledged record.
+//  24. An emptied log is not elected while another replica has records.
+//  25. If all replicas stand for election and one is whole, every acknowledged record is served.
+//  26. Deleted records stay deleted if a replica that has made the deletion stands for election.
+//  27. No follower sets records aside before an unclean election.
 package sim
