@@ -157,6 +157,7 @@ func TestAnElectionThatBringsDeletedRecordsBackWarns(t *testing.T) {
 			Name: "t", Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{Offset: deletedTo}},
 		}}}, 2)
 		s.must(err)
+		s.RunFor(2 * time.Minute) // without the guard, only the periodic checkpoint stores the start
 		s.Kill(s.Broker(1))
 		s.Broker(1).Machine.Reboot()
 		s.must(s.Broker(1).Machine.Disk().WriteFile(FirstDir+"/t-0/00000000000000000000.log", nil, 0o644))
