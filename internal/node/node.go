@@ -219,6 +219,7 @@ func (n *Node) openLogManager() error {
 	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Space, o.Conditions = n.space, n.conditions
+	o.OnStray = n.findStrays
 	if n.cfg.Bool("ottla.deletion.guard.enable") {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }
 	}

@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -58,11 +59,15 @@ func (c *cutLog) restart() {
 	c.open(func(o *logdir.ManagerOptions) { o.Conditions = c.conditions })
 }
 
-// copyUpTo appends batches as a follower does, and commits them.
+// copyUpTo appends batches as a follower does, and commits them. Each epoch has other values.
 func (c *cutLog) copyUpTo(end int64, epoch int32) {
+	c.copyValueUpTo(fmt.Sprint("val ", epoch), end, epoch)
+}
+
+func (c *cutLog) copyValueUpTo(value string, end int64, epoch int32) {
 	l := c.Log(cutPartition)
 	for l.EndOffset() < end {
-		b := record.Batch(someBatch(c.t, []byte("value")))
+		b := record.Batch(someBatch(c.t, []byte(value)))
 		b.SetBaseOffset(l.EndOffset())
 		b.SetLeaderEpoch(epoch)
 		c.must(l.AppendUnflushed(b))
@@ -126,6 +131,7 @@ func TestSegmentsBehindAHoleStayIfTheLogMayNotHaveHadThem(t *testing.T) {
 		detail string
 	}{
 		"a new leader has written other records": {func(c *cutLog, _ *storage.Log) { c.copyUpTo(12, 2) }, 2, differs + " 6"},
+		"a mirror has copied them again":         {func(c *cutLog, _ *storage.Log) { c.copyValueUpTo("val 1", 12, 2) }, 0, ""},
 		"only the last record differs": {func(c *cutLog, _ *storage.Log) {
 			c.copyUpTo(11, 1)
 			c.copyUpTo(12, 2)

@@ -47,6 +47,23 @@ func (ld *loader) cutAtNotedHole() error {
 	return ld.setAsideFrom(first, source.HoleAt)
 }
 
+// isHole reports whether a crash has lost the offsets between a recovered segment that ends at end, and the one at next.
+func (ld *loader) isHole(end, next int64) bool {
+	if ld.opts.Gapless {
+		return end < next
+	}
+	return ld.l.prefix.isHole(end, next)
+}
+
+// isObsoleteBelow reports whether the log needs no record below offset, because they are deleted or in a snapshot.
+// A hole among those records costs only the segments before it.
+func (ld *loader) isObsoleteBelow(offset int64) bool {
+	if ld.opts.Gapless {
+		return offset <= ld.opts.CoveredTo
+	}
+	return offset <= ld.opts.StartOffset
+}
+
 // isUnmarkedGap reports whether a gap that begins at offset, inside segment s, can only be the work of a crash.
 func (ld *loader) isUnmarkedGap(s *segment.Segment, offset int64) bool {
 	prefix := &ld.l.prefix

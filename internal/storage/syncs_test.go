@@ -212,6 +212,7 @@ var otherSyncs = map[string]string{
 	"Log.markGap syncDir":                    "TestTheJournalDoesNotOutrunAGapMark needs it",
 	"Log.lowerCleanedOffset syncDir":         "TestALoweredCleanedOffsetSurvivesAPowerCut needs it",
 	"loader.forgetNotedHoles syncDir":        "no history has the note of an earlier release",
+	"Manager.keepAsStray SyncDir":            "a rename that a crash undoes is repeated by the next start",
 	"Remove SyncDir":                         "a segment that a crash brings back is still set aside, and is compared again",
 	"loader.removeOrphans syncDir":           "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
 	"Segment.MarkDeleted SyncDir":            "TestCrashWhileSegmentsAreDeleted needs it",

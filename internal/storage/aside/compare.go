@@ -43,9 +43,9 @@ type logReader struct {
 
 const readBytes = 1 << 20
 
-// expect fails unless the log has the same bytes as want at its offset.
+// expect fails unless the log has the batch at its offset.
 func (r *logReader) expect(want record.Batch) error {
-	if !bytes.HasPrefix(r.unread, want) && want.BaseOffset() >= r.log.LocalStartOffset() {
+	if !r.startsWith(want) && want.BaseOffset() >= r.log.LocalStartOffset() {
 		region, err := r.log.Read(want.BaseOffset(), readBytes, true /* minOne */, r.log.HighWatermark())
 		if err != nil {
 			return err
@@ -55,10 +55,16 @@ func (r *logReader) expect(want record.Batch) error {
 			return err
 		}
 	}
-	rest, isSame := bytes.CutPrefix(r.unread, want)
-	if !isSame {
+	if !r.startsWith(want) {
 		return fmt.Errorf("the log does not have its records from offset %d on", want.BaseOffset())
 	}
-	r.unread = rest
+	r.unread = r.unread[len(want):]
 	return nil
+}
+
+// startsWith compares all bytes but the leader epoch, because a mirror gives the batches that it copies again its own.
+func (r *logReader) startsWith(want record.Batch) bool {
+	const afterEpoch = record.LogOverhead + 4
+	return len(r.unread) >= len(want) && bytes.Equal(r.unread[:record.LogOverhead], want[:record.LogOverhead]) &&
+		bytes.Equal(r.unread[afterEpoch:len(want)], want[afterEpoch:])
 }

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -151,11 +152,19 @@ func (m *Manager) spareAsideSegments(path string) (isSpared bool, err error) {
 			return false, err
 		}
 	}
-	name := strings.TrimSuffix(path, layout.DeleteDirSuffix) + layout.StrayDirSuffix
-	if err := m.fsys.Rename(path, name); err != nil {
-		return false, err
+	m.env.Go("keep-aside-segments", func() { m.keepAsStray(path) }) // the caller may be a write that lacks space
+	return true, nil
+}
+
+func (m *Manager) keepAsStray(path string) {
+	stray := strings.TrimSuffix(path, layout.DeleteDirSuffix) + layout.StrayDirSuffix
+	if err := errors.Join(m.fsys.Rename(path, stray), m.fsys.SyncDir(filepath.Dir(path))); err != nil {
+		m.env.Logger().Warn("Cannot rename a directory with segments that were set aside; the next start will retry", "dir", path, "error", err)
+		return
 	}
 	m.env.Logger().Warn("Keeping the segments that were set aside in a log that has moved or was replaced; "+
-		"read them with ottla dump-log, produce again what is needed, and remove the directory", "dir", name)
-	return true, nil
+		"read them with ottla dump-log, produce again what is needed, and remove the directory", "dir", stray)
+	if m.opts.OnStray != nil {
+		m.opts.OnStray()
+	}
 }

@@ -5,6 +5,7 @@ package compaction
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -244,6 +245,7 @@ func (w *world) clean(byKafka, byOttla int) {
 	if err := checkpoint.WriteOffsets(fsys, path, map[storage.TopicPartition]int64{partition: w.first}); err != nil {
 		w.t.Fatal(err)
 	}
+	w.markCleaned(byOttla)
 	w.ottla(byOttla, 1, func(*storage.Log) {
 		for begin := time.Now(); ; time.Sleep(time.Millisecond) {
 			offsets, err := checkpoint.ReadOffsets(fsys, path)
@@ -256,6 +258,18 @@ func (w *world) clean(byKafka, byOttla int) {
 		}
 	})
 	w.first = end
+}
+
+// markCleaned makes a log confirm its checkpoint, also after a pass of Kafka's. Both cleaners then begin at one offset.
+func (w *world) markCleaned(i int) {
+	w.t.Helper()
+	marks, err := filepath.Glob(filepath.Join(w.folder(i), "ottla-cleaned-*"))
+	for _, mark := range marks {
+		err = errors.Join(err, os.Remove(mark))
+	}
+	if err := errors.Join(err, os.WriteFile(filepath.Join(w.folder(i), layout.CleanedMark(max(w.first, 0))), nil, 0o600)); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // dump is what Ottla sees in a directory, in the words of Clean.java.
