@@ -27,7 +27,7 @@ import (
 // pending, or the epoch has no commit yet), UNSUPPORTED_VERSION (kraft.version 0),
 // REQUEST_TIMED_OUT (the voter set is uncommitted). An addition can then fail with DUPLICATE_VOTER,
 // with REQUEST_TIMED_OUT or INVALID_REQUEST (the probe), and with REQUEST_TIMED_OUT (the replica
-// lags). A removal can fail with VOTER_NOT_FOUND.
+// lags). A removal can fail with VOTER_NOT_FOUND, and with INVALID_REQUEST (it would stop the quorum).
 
 // voterChange is a pending addition or removal, the state of Kafka's AddVoterHandler and
 // RemoveVoterHandler. Only one may be pending, which ensures that every majority of the old set
@@ -390,7 +390,20 @@ func (q *Quorum) checkRemove(l *leaderState, k ReplicaKey) rejection {
 	if voters.Len() == 1 {
 		return reject(kerr.VoterNotFound, "cannot remove voter %s: it is the only voter", k)
 	}
+	if err := voterset.CheckRemoval(k.ID, q.runningVoters(l)); err != nil {
+		return reject(kerr.InvalidRequest, "cannot remove voter %s: %v", k, err)
+	}
 	return rejection{}
+}
+
+// runningVoters says for each voter whether it is this leader, or has fetched within the fetch timeout.
+func (q *Quorum) runningVoters(l *leaderState) map[int32]bool {
+	isRunning := map[int32]bool{}
+	for _, r := range l.voterStates {
+		hasFetched := r.lastFetchWallMs >= 0 && q.env.Monotonic()-r.lastFetchMonotonic <= q.cfg.FetchTimeout
+		isRunning[r.key.ID] = hasFetched || r.key.ID == q.cfg.key().ID
+	}
+	return isRunning
 }
 
 // maybeCompleteChange responds to the pending change once it is committed. A leader that has

@@ -154,7 +154,11 @@ func (c *Address) addVoter(ctx context.Context, v voterset.Voter) error {
 func hasVoter(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) bool {
 	resp, err := admin.NewQuorumRequest().RequestWith(ctx, a)
 	q := &View{}
-	return err == nil && q.read(resp) == nil && slices.ContainsFunc(q.Voters, func(r Replica) bool { return r.ID == key.ID && r.dir == key.DirectoryID })
+	return err == nil && q.read(resp) == nil && q.hasVoter(key)
+}
+
+func (q *View) hasVoter(key voterset.ReplicaKey) bool {
+	return slices.ContainsFunc(q.Voters, func(r Replica) bool { return r.ID == key.ID && r.dir == key.DirectoryID })
 }
 
 func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -180,14 +184,17 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 	}
 	dry, _ := cmd.Flags().GetBool("dry-run")
 	unregister, _ := cmd.Flags().GetBool("unregister")
-	var a *admin.Client
+	a, err := c.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	if err := checkRemoval(ctx, a, voterset.ReplicaKey{ID: int32(id), DirectoryID: dir}); err != nil {
+		return err
+	}
 	removed, unregistered := "DRY RUN of removing ", "DRY RUN of unregistering "
 	if !dry {
 		removed, unregistered = "Removed ", "Unregistered "
-		if a, err = c.dial(ctx); err != nil {
-			return err
-		}
-		defer a.Close()
 		if err := removeVoter(ctx, a, int32(id), dir, unregister); err != nil {
 			return err
 		}
@@ -202,6 +209,34 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 		}
 	}
 	fmt.Fprintf(s.Out, "%sKRaft controller %d\n", unregistered, id)
+	return nil
+}
+
+// voterSilenceMs is how long a voter may go without a fetch, and still count as running.
+const voterSilenceMs = 3000
+
+// checkRemoval refuses a removal that would stop the quorum. Ottla's leader does that too, but Kafka's does not,
+// and a dry run sends no request.
+func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) error {
+	resp, err := admin.NewQuorumRequest().RequestWith(ctx, a)
+	if err != nil {
+		return err
+	}
+	q := &View{}
+	if err := q.read(resp); err != nil || !q.hasVoter(key) {
+		return err
+	}
+	leader, err := q.LeaderReplica()
+	if err != nil {
+		return err
+	}
+	isRunning := map[int32]bool{}
+	for _, v := range q.Voters {
+		isRunning[v.ID] = v.LastFetch >= leader.LastFetch-voterSilenceMs // a leader gives its current time
+	}
+	if err := voterset.CheckRemoval(key.ID, isRunning); err != nil {
+		return fmt.Errorf("cannot remove controller %d: %w", key.ID, err)
+	}
 	return nil
 }
 
