@@ -77,7 +77,7 @@ kerr, metadata, protocol, timeline, logging/logattr < controller/operation;
 controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
 controller/operation, metadata/acl < controller/acls;
 controller/operation, rpc < controller/quotas;
-controller/operation, config < topicpolicy < controller/configs, mirror, backup/restore, cli/partition;
+controller/operation, config < topicpolicy < controller/configs, mirror, backup/restore, cli/partition, cli/topic;
 controller/features, controller/topicname, config < controller/configs;
 controller/features, controller/placement, config < controller/cluster;
 controller/cluster, raft < controller/earlyfencing;
@@ -175,7 +175,7 @@ observe/monitor, observe/console, env/memnet, env/process < cluster < /ottlatest
 # the tools
 NONE < cli/command, cli/java;
 cli/command < cli/progress < cli/partition, cli/quorum;
-cli/command, protocol, storage, security/sasl < cli/admin;
+cli/command, protocol, storage, security/sasl, controller/topicname < cli/admin;
 cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;

@@ -17,6 +17,9 @@ var partitionSettings = map[string]string{
 	remoteLogMetadata:     "rlmm.config.remote.log.metadata.topic.num.partitions",
 }
 
+// IsOwnTopic reports whether the cluster keeps its own state in a topic.
+func IsOwnTopic(name string) bool { return partitionSettings[name] != "" }
+
 const orExempt = ", or add the topic to " + config.ExemptTopicsKey
 
 // Topic is a topic as a request would leave it.

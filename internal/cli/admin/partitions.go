@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -183,10 +184,21 @@ func (a *Client) Topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, erro
 	return resp.Topics, nil
 }
 
-// TopicPattern compiles the value of --topic as Kafka does. A comma separates alternatives, blanks and quotes are
-// ignored, and the pattern must match a topic's whole name.
+// TopicAlternatives splits the value of --topic at its commas, and ignores blanks and quotes, as Kafka does.
+func TopicAlternatives(raw string) []string {
+	return strings.Split(strings.NewReplacer(" ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw)), ",")
+}
+
+// TopicPattern compiles the value of --topic, which must match a topic's whole name. An alternative that is a
+// legal name matches only that name, although it may have dots.
 func TopicPattern(raw string) (*regexp.Regexp, error) {
-	expr := strings.NewReplacer(",", "|", " ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw))
+	alternatives := TopicAlternatives(raw)
+	for i, text := range alternatives {
+		if topicname.Validate(text) == nil {
+			alternatives[i] = regexp.QuoteMeta(text)
+		}
+	}
+	expr := strings.Join(alternatives, "|")
 	re, err := regexp.Compile(`\A(?:` + expr + `)\z`)
 	if err != nil {
 		return nil, fmt.Errorf("topic pattern %s is malformed; %s", expr, patternAdvice(expr))

@@ -11,7 +11,11 @@ func TestTopicPattern(t *testing.T) {
 	}{
 		{"orders", "orders", true},
 		{"orders", "orders2", false},
-		{"order.", "orders", true},
+		{"order.", "orders", false},
+		{"order.?", "orders", true},
+		{"a.b", "a.b", true},
+		{"a.b,c.*", "a-b", false},
+		{"a.b,c.*", "cd", true},
 		{"a,b", "b", true},
 		{`"a" , b`, "a", true},
 		{"a|bc", "abc", false},

@@ -114,6 +114,9 @@ func parsePlan(text []byte, groups []string) (map[string]targets, error) {
 		if err := cmp.Or(badPartition, badOffset); err != nil {
 			return nil, fmt.Errorf("record %d: %w", i+1, err)
 		}
+		if offset < 0 { // it would be raised to the log start offset, and the group would read everything again
+			return nil, fmt.Errorf("record %d has the negative offset %d; to go to the start or the end, use --to-earliest or --to-latest", i+1, offset)
+		}
 		if plan[row[0]] == nil {
 			plan[row[0]] = targets{}
 		}

@@ -12,6 +12,7 @@ func TestParsePlan(t *testing.T) {
 		"g,t,0,5\n\"a,b\",t,0,9":       "map[t-0:5]",
 		"":                             "map[]",
 		"t,,5":                         "error",
+		"t,0,-1":                       "error",
 		"t,0,1.5":                      "error",
 		"t,4294967296,5":               "error",
 		"t;0;5":                        "error",

@@ -37,19 +37,33 @@ func generateReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
-	proposed := assignment{}
-	for topic, numbers := range admin.ByTopic(admin.SortedPartitions(current)) {
-		placed, err := placement.Assign(racks, len(numbers), len(current[storage.TopicPartition{Topic: topic, Partition: 0}]), rand.IntN)
-		if err != nil {
-			return err
-		}
-		for i, replicas := range placed {
-			proposed[storage.TopicPartition{Topic: topic, Partition: int32(i)}] = replicas
-		}
+	proposed, err := propose(current, racks)
+	if err != nil {
+		return err
 	}
 	fmt.Fprintf(t.Out, "Current partition replica assignment\n%s\n\n", current.json(dirs))
 	fmt.Fprintf(t.Out, "Proposed partition reassignment configuration\n%s\n", proposed.json(nil))
 	return unknown
+}
+
+// propose places each topic anew. Each partition keeps its number of replicas.
+func propose(current assignment, racks map[int32]*string) (assignment, error) {
+	proposed := assignment{}
+	for topic, numbers := range admin.ByTopic(admin.SortedPartitions(current)) {
+		most := 0
+		for _, n := range numbers {
+			most = max(most, len(current[storage.TopicPartition{Topic: topic, Partition: n}]))
+		}
+		placed, err := placement.Assign(racks, len(numbers), most, rand.IntN)
+		if err != nil {
+			return nil, err
+		}
+		for i, n := range numbers {
+			tp := storage.TopicPartition{Topic: topic, Partition: n}
+			proposed[tp] = placed[i][:len(current[tp])] // the placer takes the racks in turn, so a prefix is spread too
+		}
+	}
+	return proposed, nil
 }
 
 // generateArguments reads the brokers to use and the topics to move.

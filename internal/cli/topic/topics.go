@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // The actions of kafka-topics; exactly one must be given.
@@ -34,7 +35,8 @@ func NewTopics(s *command.Streams) *cobra.Command {
 		Short: "Create, list, describe, expand and delete topics",
 		Long: `Create, list, describe, expand and delete topics, as kafka-topics.sh does.
 
---topic names one topic for --create; elsewhere it is a regular expression that must match the whole name.`,
+--topic names one topic for --create; elsewhere it can also be a regular expression that must match the whole name.
+A legal name, such as a.b, is never an expression. --delete and --alter change the cluster's own topics only by their names.`,
 		Example: `  ottla topics --create --topic orders --partitions 3
   ottla topics --create --topic prices --config cleanup.policy=compact
   ottla topics --list
@@ -53,7 +55,7 @@ func NewTopics(s *command.Streams) *cobra.Command {
 	f.Bool("describe", false, "show partitions, leaders, replicas and settings")
 	f.Bool("alter", false, "add partitions to topics")
 	f.Bool("delete", false, "delete topics")
-	f.String("topic", "", "the topic's `name`; a regular expression, except with --create")
+	f.String("topic", "", "the topic's `name`; also a regular expression, except with --create")
 	f.String("topic-id", "", "describe the topic with this `id`")
 	f.String("partitions", "", "the `number` of partitions (default: the cluster's num.partitions)")
 	f.String("replication-factor", "", "the `number` of replicas of each partition (default: the cluster's setting)")
@@ -328,7 +330,7 @@ func (t *topics) alter(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	names, err := t.existing(ctx)
+	names, err := t.toChange(ctx)
 	if err != nil || len(names) == 0 {
 		return err
 	}
@@ -365,11 +367,36 @@ func (t *topics) alter(ctx context.Context) error {
 }
 
 func (t *topics) delete(ctx context.Context) error {
-	names, err := t.existing(ctx)
+	names, err := t.toChange(ctx)
 	if err != nil || len(names) == 0 {
 		return err
 	}
 	return t.DeleteTopics(ctx, names).Report(t.Client, "Deleted", "topic")
+}
+
+// toChange is existing without those of the cluster's own topics that only a pattern matches.
+func (t *topics) toChange(ctx context.Context) ([]string, error) {
+	matched, err := t.existing(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names, own []string
+	for _, name := range matched {
+		if topicpolicy.IsOwnTopic(name) && !slices.Contains(admin.TopicAlternatives(t.flag("topic")), name) {
+			own = append(own, name)
+		} else {
+			names = append(names, name)
+		}
+	}
+	if len(own) == 0 {
+		return names, nil
+	}
+	list, rule := strings.Join(own, ", "), errors.New("the cluster's own topics change only if --topic names them")
+	if len(names) == 0 && !command.Given(t.cmd, "if-exists") {
+		return nil, fmt.Errorf("the pattern matches only %s; %w", list, rule)
+	}
+	t.Warn("left out "+list, rule)
+	return names, nil
 }
 
 // existing is names, and an error when --topic matches nothing and --if-exists was not given.
