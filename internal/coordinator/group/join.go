@@ -84,6 +84,10 @@ func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 		return nil, kerr.UnknownMemberId
 	}
 	g := s.newClassicGroup(r.groupID)
+	// A member that is about to be refused must not replace a group. It does create a missing one, as in Kafka.
+	if len(records) > 0 && !g.acceptsProtocols(r.protocolType, r.protocols) {
+		return nil, kerr.InconsistentGroupProtocol
+	}
 	g.stateTimeMs = s.nowMs()
 	if _, err := s.rt.Append(append(records, groupRecord(g, nil))); err != nil {
 		g.logger().Warn("Cannot store a new group; the client retries", "error", err)

@@ -37,6 +37,8 @@ type Group struct {
 	topics membership.Counts // that the members subscribe to
 
 	busy bool // a change of state is on its way to the share coordinator
+	// isAdministered says that this change is an administrator's, which found the group empty and needs it to stay so.
+	isAdministered bool
 	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
 	settled       bool
 	topicsVersion int64
@@ -65,6 +67,9 @@ func (g *Group) Heartbeat(client membership.Client, req *request) (*response, er
 	h, resp := membership.Heartbeat{MemberID: req.MemberId, Epoch: req.MemberEpoch}, &response{MemberId: &req.MemberId, MemberEpoch: req.MemberEpoch}
 	if h.Epoch < 0 {
 		return resp, g.Leave(h)
+	}
+	if g.isAdministered && h.Epoch == membership.JoinEpoch {
+		return nil, coordinator.Errorf(kerr.CoordinatorLoadInProgress, "The offsets of group %s are being changed or deleted; retry.", g.ID)
 	}
 	old, err := g.Admit(h)
 	if err == nil {

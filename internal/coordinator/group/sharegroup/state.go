@@ -118,7 +118,19 @@ func (g *Group) AlterOffsets(starts map[membership.Unit]int64, done func(error))
 		done(err)
 		return
 	}
-	g.initialize(starts, done)
+	g.initialize(starts, g.refuseJoinsUntil(done))
+}
+
+// refuseJoinsUntil keeps the group empty until an administrator's change calls the returned function. A member
+// that joined in between would make DeleteGroups fail after the state is gone, or read from the old offsets.
+func (g *Group) refuseJoinsUntil(done func(error)) func(error) {
+	g.isAdministered = true
+	return func(err error) {
+		if g.Shard.Active() { // otherwise this may be another goroutine
+			g.isAdministered = false
+		}
+		done(err)
+	}
 }
 
 // HasState reports whether any partition of a topic has state.
@@ -141,5 +153,5 @@ func (g *Group) DeleteState(match func(membership.Topic) bool, done func(error))
 		op: share.Delete, units: units,
 		intent:  inventory{initializing, initialized, g.deleting.Union(units)},
 		outcome: inventory{initializing, initialized, g.deleting.Without(units)},
-	}, done)
+	}, g.refuseJoinsUntil(done))
 }
