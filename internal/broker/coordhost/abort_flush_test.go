@@ -30,7 +30,8 @@ func TestAbortsShareFsyncsAndABoundedNumberOfWorkers(t *testing.T) {
 
 func TestMarkerDuringAnFsyncGetsTheNextOne(t *testing.T) {
 	var f abortFlushes
-	p, late, timedOut := new(replica.Partition), new(abortWait), new(abortWait)
+	p := new(replica.Partition)
+	late, timedOut := new(abortWait), new(abortWait)
 	q := f.add(p, uuid.Zero, new(abortWait))
 	f.take(q)
 	if f.add(p, uuid.Zero, timedOut) != nil || f.add(p, uuid.Zero, late) != nil {
