@@ -70,7 +70,7 @@ func (s *story) must(err error) { s.Fail(err) }
 
 func (s *story) expectError(got error, want ...error) {
 	if !slices.ContainsFunc(want, func(err error) bool { return errors.Is(got, err) }) {
-		s.Fail(fmt.Errorf("got the result %v, want one of %v", got, want))
+		s.Fail(fmt.Errorf("got the result %s, want one of %v", kerr.Name(kerr.Code(got)), want))
 	}
 }
 
