@@ -30,13 +30,13 @@ func NewDumpLog(s *command.Streams) *cobra.Command {
 		Short: "Print the contents of log segments, indexes and snapshots",
 		Long: `Print the contents of a partition's files, as kafka-dump-log.sh does: log segments (.log), snapshots of the
 metadata (.checkpoint), offset and time indexes (.index, .timeindex), producer states (.snapshot) and aborted
-transactions (.txnindex). It also reads saved records (.log.*.damaged, .log.*.unverified). Files may be
-read while a server writes them.`,
+transactions (.txnindex). It also reads saved records (.log.*.aside, .log.*.damaged, .log.*.unverified).
+Files may be read while a server writes them. Further arguments are files too, so --files DIR/*.log reads them all.`,
 		Example: `  ottla dump-log --files ottla-data/orders-0/00000000000000000000.log --print-data-log
   ottla dump-log --files ottla-data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder
   ottla dump-log --files ottla-data/orders-0/00000000000000000000.index --index-sanity-check`,
 		Annotations: command.ReadAs(command.JoptSimple),
-		RunE:        func(cmd *cobra.Command, args []string) error { return runDumpLog(cmd.Context(), s, cmd) },
+		RunE:        func(cmd *cobra.Command, args []string) error { return runDumpLog(cmd.Context(), s, cmd, args) },
 	}
 	f := cmd.Flags()
 	command.VersionFlag(s, cmd)
@@ -106,7 +106,8 @@ func (c *complaints) print(w io.Writer, head, indent string) {
 	}
 }
 
-func runDumpLog(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
+// runDumpLog also reads moreFiles, which a shell's pattern after --files has produced.
+func runDumpLog(ctx context.Context, s *command.Streams, cmd *cobra.Command, moreFiles []string) error {
 	if !command.Given(cmd, "files") {
 		return command.Require(cmd, "files")
 	}
@@ -150,7 +151,7 @@ func runDumpLog(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	d.deep = on("deep-iteration") || d.print
 
 	files, _ := flags.GetString("files")
-	for _, file := range strings.Split(strings.TrimRight(files, ","), ",") {
+	for _, file := range append(strings.Split(strings.TrimRight(files, ","), ","), moreFiles...) {
 		if err := d.file(file); err != nil {
 			return errors.Join(err, d.out.Flush())
 		}

@@ -35,7 +35,7 @@ func NewGetOffsets(s *command.Streams) *cobra.Command {
 	command.OfferJSON(s, cmd)
 	command.VersionFlag(s, cmd)
 	f := cmd.Flags()
-	f.String("topic", "", "the `topic`, a regular expression (default: all)")
+	f.String("topic", "", "the `topic`: a name, or a regular expression (default: all)")
 	f.String("partitions", "", "the `numbers` of partitions, separated by commas (default: all)")
 	f.String("topic-partitions", "", "`patterns` of partitions, separated by commas")
 	f.String("time", "latest", "which offset: latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or the "+

@@ -37,13 +37,24 @@ func generateReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
-	proposed, err := propose(current, racks)
+	running, err := t.Reassignments(ctx)
+	t.Warn("a partition that is being moved gets too many replicas, because the running reassignments are unknown", err)
+	proposed, err := propose(afterMoves(current, running), racks)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(t.Out, "Current partition replica assignment\n%s\n\n", current.json(dirs))
 	fmt.Fprintf(t.Out, "Proposed partition reassignment configuration\n%s\n", proposed.json(nil))
 	return unknown
+}
+
+// afterMoves leaves out the replicas that a running reassignment removes, which would count beside their successors.
+func afterMoves(current assignment, running map[storage.TopicPartition]admin.Reassignment) assignment {
+	settled := assignment{}
+	for tp, replicas := range current {
+		settled[tp] = slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return slices.Contains(running[tp].RemovingReplicas, id) })
+	}
+	return settled
 }
 
 // propose places each topic anew. Each partition keeps its number of replicas.

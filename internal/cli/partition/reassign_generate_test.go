@@ -3,6 +3,7 @@ package partition
 import (
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -22,5 +23,14 @@ func TestAProposalKeepsEachPartitionsReplicaCount(t *testing.T) {
 	}
 	if proposed, err := propose(current, map[int32]*string{4: nil, 5: nil}); err == nil {
 		t.Errorf("two brokers get %v", proposed)
+	}
+}
+
+func TestAProposalCountsAMovingReplicaOnce(t *testing.T) {
+	tp := storage.TopicPartition{Topic: "t"}
+	running := map[storage.TopicPartition]admin.Reassignment{tp: {AddingReplicas: []int32{3, 4}, RemovingReplicas: []int32{1, 2}}}
+	proposed, err := propose(afterMoves(assignment{tp: {3, 4, 1, 2}}, running), map[int32]*string{4: nil, 5: nil, 6: nil})
+	if err != nil || len(proposed[tp]) != 2 {
+		t.Error(proposed, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -152,9 +153,8 @@ func (c *Address) addVoter(ctx context.Context, v voterset.Voter) error {
 }
 
 func hasVoter(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) bool {
-	resp, err := admin.NewQuorumRequest().RequestWith(ctx, a)
-	q := &View{}
-	return err == nil && q.read(resp) == nil && q.hasVoter(key)
+	q, err := loadView(ctx, a)
+	return err == nil && q.hasVoter(key)
 }
 
 func (q *View) hasVoter(key voterset.ReplicaKey) bool {
@@ -212,32 +212,46 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 	return nil
 }
 
-// voterSilenceMs is how long a voter may go without a fetch, and still count as running.
-const voterSilenceMs = 3000
+// voterPatience is how long the tool waits for the voters' next fetches. A running voter fetches twice a second.
+const voterPatience = 3 * time.Second
 
-// checkRemoval refuses a removal that would stop the quorum. Ottla's leader does that too, but Kafka's does not,
-// and a dry run sends no request.
+// checkRemoval refuses a removal that would stop the quorum. It counts only the voters that fetch from now on. Ottla's
+// leader cannot tell that a voter has failed a moment ago, Kafka's checks nothing, and a dry run sends no request.
 func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) error {
+	first, err := loadView(ctx, a)
+	if err != nil || !first.hasVoter(key) {
+		return err
+	}
+	lastFetches := map[int32]int64{}
+	for _, v := range first.Voters {
+		lastFetches[v.ID] = v.LastFetch
+	}
+	for deadline := time.Now().Add(voterPatience); ; time.Sleep(100 * time.Millisecond) {
+		q, err := loadView(ctx, a)
+		if err != nil {
+			return err
+		}
+		isRunning := map[int32]bool{}
+		for _, v := range q.Voters {
+			isRunning[v.ID] = v.ID == q.Leader || (v.LastFetch >= 0 && v.LastFetch != lastFetches[v.ID])
+		}
+		err = voterset.CheckRemoval(key.ID, isRunning)
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("cannot remove controller %d: %w", key.ID, err)
+		}
+	}
+}
+
+func loadView(ctx context.Context, a *admin.Client) (*View, error) {
 	resp, err := admin.NewQuorumRequest().RequestWith(ctx, a)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	q := &View{}
-	if err := q.read(resp); err != nil || !q.hasVoter(key) {
-		return err
-	}
-	leader, err := q.LeaderReplica()
-	if err != nil {
-		return err
-	}
-	isRunning := map[int32]bool{}
-	for _, v := range q.Voters {
-		isRunning[v.ID] = v.LastFetch >= leader.LastFetch-voterSilenceMs // a leader gives its current time
-	}
-	if err := voterset.CheckRemoval(key.ID, isRunning); err != nil {
-		return fmt.Errorf("cannot remove controller %d: %w", key.ID, err)
-	}
-	return nil
+	return q, q.read(resp)
 }
 
 func removeVoter(ctx context.Context, a *admin.Client, id int32, dir uuid.UUID, unregister bool) error {
