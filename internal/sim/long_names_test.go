@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
+	"github.com/ottla-io/ottla/internal/storage"
 	. "github.com/ottla-io/ottla/test/simtest"
 )
 
@@ -90,16 +91,20 @@ func (r *tableRun) expectOnlineDirectories(m *Member) {
 	}
 }
 
-// A stray log's name is longer than its partition's, and must still fit.
+// The name of a deleted or a stray log is longer than its partition's, and must still fit.
 func TestTopicWithALongNameIsDeletedWhileABrokerIsDown(t *testing.T) {
 	for _, length := range []int{214, 215, len(LongestTopic)} {
 		r, name := newTableRun(t, 1, nil), LongestTopic[:length]
 		r.must(r.CreateTopic(name, 11, 3))
 		r.RunFor(time.Second)
 		m := r.Broker(3)
-		r.whileDown(m, func() { r.deleteTopic(name) })
+		strayLog := m.Node.Logs().Log(storage.TopicPartition{Topic: name}).Dir()
+		r.whileDown(m, func() {
+			r.deleteTopic(name)
+			r.must(m.Machine.Disk().WriteFile(strayLog+"/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAA9w"), 0o644))
+		})
 		r.expectOnlineDirectories(m)
-		r.expect(len(r.strays(m)) == 11, "the stray logs are %q", r.strays(m))
+		r.expect(len(r.strays(m)) == 1, "the stray logs are %q", r.strays(m))
 		r.whileDown(m, func() { r.must(r.CreateTopic(name, 1, 3)) })
 		r.expectOnlineDirectories(m)
 	}

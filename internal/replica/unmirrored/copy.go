@@ -20,13 +20,14 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Cause starts the name of a directory with such records. The name ends like that of a stray log, so
-// neither Ottla nor Kafka serves or removes it.
+// neither Ottla nor Kafka serves it.
 type Cause string
 
 const (
@@ -95,6 +96,9 @@ func (c *Copy) save(dir string) (err error) {
 	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetNotAvailable) {
 		c.Env.Logger().Warn("The records to set aside are damaged, so their segments are copied whole", "partition", c.Log.TopicPartition(), "error", err)
 		err = c.saveSegments(dir)
+	}
+	if err == nil && c.Cause == Truncation { // with its topic's id, the copy goes when that topic is deleted
+		err = checkpoint.WritePartitionMetadata(fsys, dir, c.Log.TopicID())
 	}
 	return errors.Join(err, fsys.SyncDir(dir))
 }
