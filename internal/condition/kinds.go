@@ -91,7 +91,7 @@ var Kinds = []Description{
 	{
 		Kind:    SegmentsSetAside,
 		Summary: "A crash has left a hole in a log, and the segments behind it may be the last copy of their records",
-		Remedy:  "Start the other replicas; the files go once the log has their records again. If they stay, read them with ottla dump-log, produce what you need again, and remove them",
+		Remedy:  "Start any other replica that is down; the files go once the log has their records again. If they stay, read them with ottla dump-log, produce what you need again, and remove them",
 	},
 	{
 		Kind:    ClockDisagrees,

@@ -81,8 +81,9 @@ type ReportedLog struct {
 	// Epochs begins with the epoch of the last committed record. The last one may have no records.
 	StartOffset int64
 	Epochs      []ReportedEpoch
-	// Start travels in another tagged field.
-	Start StartEvidence
+	// These travel in another tagged field. WasInSyncWhileEmpty tells an empty follower from an emptied disk.
+	Start               StartEvidence
+	WasInSyncWhileEmpty bool
 }
 
 // StartEvidence says what a broker knows about a log's start offset.
@@ -97,8 +98,11 @@ const (
 	StartConfirmed
 )
 
-// startEvidenceTag is the tagged field of a ReportRequest that has one byte of StartEvidence for each log.
+// startEvidenceTag is the tagged field of a ReportRequest that has one byte for each log: its StartEvidence,
+// and wasInSyncBit.
 const startEvidenceTag = 20371
+
+const wasInSyncBit = 0x10
 
 // ReportedEpoch is a leader epoch of a log, and the offset at which it starts.
 type ReportedEpoch struct {
@@ -166,13 +170,18 @@ func (m *ReportRequest) startEvidenceTags() []wire.Tag {
 	value := make([]byte, len(m.Logs))
 	for i, l := range m.Logs {
 		value[i] = byte(l.Start)
+		if l.WasInSyncWhileEmpty {
+			value[i] |= wasInSyncBit
+		}
 	}
 	return []wire.Tag{{Number: startEvidenceTag, Value: value}}
 }
 
 func (m *ReportRequest) decodeStartEvidence(d *wire.Decoder) (ok bool) {
 	for i := range m.Logs {
-		m.Logs[i].Start = StartEvidence(d.Int8())
+		value := d.Int8()
+		m.Logs[i].Start = StartEvidence(value &^ wasInSyncBit)
+		m.Logs[i].WasInSyncWhileEmpty = value&wasInSyncBit != 0
 	}
 	return !d.Failed()
 }

@@ -25,6 +25,11 @@ func (p *Partition) repeatDeletion(s State) {
 	if offset <= log.StartOffset() {
 		return
 	}
+	if !slices.ContainsFunc(epochs, func(e checkpoint.EpochStart) bool { return e.Epoch == deletion.LastEpoch }) {
+		p.m.env.Logger().Warn("Keeping records below an offset up to which another replica has deleted, because an unclean election "+
+			"may have given these offsets to new records; if they are the old ones, run delete-records", "partition", p.Name(), "offset", offset)
+		return
+	}
 	log.SetHighWatermark(max(log.HighWatermark(), offset)) // only committed records are ever deleted
 	if err := log.AdvanceStartFor(offset, "the other replicas had deleted the records while this one was away"); err != nil {
 		p.m.env.Logger().Error("Cannot repeat a deletion that this replica has missed; check the disk, then run delete-records",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
 	. "github.com/ottla-io/ottla/test/simtest"
 )
@@ -357,4 +358,68 @@ func TestAnOldDeletionSparesNewRecordsAtItsOffsets(t *testing.T) {
 	if served := r.served(r.awaitLeader()); len(served) != len(live) || served[recordID{key: live[0]}] != 20 {
 		t.Errorf("%d records are served, want only the %d new ones", len(served), len(live))
 	}
+}
+
+// Two unclean elections give the log that knows of the deletion a later epoch than the new records have.
+func TestADeletionOfAnotherHistoryDeletesNothing(t *testing.T) {
+	r := newLeaderlessRun(t, 1, 2)
+	lead := func(id, other int32) {
+		r.must(r.Shutdown(r.Broker(other)))
+		r.start(id)
+		req := protocol.NewElectLeadersRequest()
+		req.ElectionType = uncleanElection
+		req.TopicPartitions = []protocol.ElectLeadersRequestTopicPartitions{{Topic: "t", Partitions: []int32{0}}}
+		_, err := r.Request(r.Broker(id), req, 2)
+		r.must(err)
+		r.awaitLeader()
+	}
+	r.produce(50, -1)
+	r.must(r.Shutdown(r.Broker(2)))
+	r.produce(50, -1)
+	r.must(r.deleteBelow(100))
+	lead(2, 1)
+	live := r.produce(70, -1)
+	lead(1, 2)
+	lead(2, 1)
+	r.RunFor(10 * time.Second)
+	r.reboot(2)
+	r.start(1, 2)
+	if leader := r.awaitLeader(); leader != 2 || r.log(2).StartOffset() > 50 || len(live) != 70 {
+		t.Errorf("broker %d leads, and the log with %d live records from offset 50 on starts at %d", leader, len(live), r.log(2).StartOffset())
+	}
+}
+
+func TestAFollowersOwnRetentionIsNoDeletion(t *testing.T) {
+	r := newLeaderlessRun(t, 1, 2)
+	r.produce(100, -1)
+	r.must(r.deleteBelow(5))
+	r.RunFor(time.Second)
+	cfg := *r.log(2).Config()
+	cfg.RetentionBytes = 5000
+	r.log(2).Configure(cfg)
+	r.RunFor(2 * time.Minute) // the checkpoints are written
+	if start := r.log(2).StartOffset(); start < 50 {
+		t.Fatalf("the follower starts at %d", start)
+	}
+	r.reboot(2, 1)
+	r.start(1, 2)
+	r.awaitISR()
+	r.wantOffsets("served", r.served(1), 5, 100)
+}
+
+// Both brokers fail within one session, so the controller elects the follower while that is already down.
+func TestAnEmptyFollowerIsNoEmptiedDisk(t *testing.T) {
+	r := newLeaderlessRun(t, 1, 2)
+	r.RunFor(time.Minute)
+	r.must(r.log(2).Flush()) // as the kernel has done by now
+	r.reboot(1)
+	r.RunFor(100 * time.Millisecond)
+	r.reboot(2)
+	r.RunFor(time.Minute)
+	if last := r.state().LastKnownELR; r.state().HasLeader() || !slices.Equal(r.state().ELR, []int32{2}) {
+		t.Fatalf("the partition is %v, with the last leader %v", r.state(), last)
+	}
+	r.start(2)
+	r.RunFor(electionWait)
+	r.awaitLeader()
 }

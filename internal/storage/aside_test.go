@@ -106,7 +106,7 @@ func TestSegmentsBehindAHoleGoOnceTheLogHasThemAgain(t *testing.T) {
 			if end := c.Log(cutPartition).EndOffset(); end != 3 {
 				t.Fatalf("the log ends at %d", end)
 			}
-			c.expect(2, "has not reached")
+			c.expect(2, "has committed only the offsets below")
 			c.restart()
 			c.do(func() {
 				c.copyUpTo(12, 1)

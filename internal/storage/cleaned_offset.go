@@ -2,8 +2,6 @@ package storage
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -92,16 +90,8 @@ func (l *Log) lowerCleanedOffset(offset int64) error {
 }
 
 func (l *Log) moveCleanedMark(offset int64) error {
-	old := layout.CleanedMark(l.cleaning.cleanedOffset.Swap(offset))
-	l.flushing.dirChanges++
-	err := l.fsys.Rename(l.path(old), l.path(layout.CleanedMark(offset)))
-	if errors.Is(err, fs.ErrNotExist) { // the first pass
-		return l.createMark(layout.CleanedMark(offset))
-	}
-	if err != nil {
-		return fmt.Errorf("rename %s: %w", old, err)
-	}
-	return nil
+	old := l.cleaning.cleanedOffset.Swap(offset)
+	return l.replaceMark(layout.CleanedMark(old), layout.CleanedMark(offset))
 }
 
 // loadCleanedOffset runs after loadCompactionHistory. Of several marks, the lowest is true.

@@ -101,7 +101,7 @@ func (ld *loader) setAsideFrom(first int, end int64) error {
 	}
 	if len(paths) > 0 {
 		l.logger.Warn("A crash has left a hole, so the log ends there; its later segments are set aside until it has their records again",
-			"partition", l.tp, "logEndOffset", end, "segments", len(paths), "firstFile", paths[0])
+			"partition", l.tp, "logEndOffset", end, "nextOffset", later[0].Base, "segments", len(paths), "firstFile", paths[0])
 	}
 	l.loaded.setAside = append(l.loaded.setAside, paths...)
 	return ld.removeSegments(later)

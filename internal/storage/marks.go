@@ -11,12 +11,13 @@ import (
 )
 
 // A log stores some facts as the names of empty files, its marks. A rename changes such a fact at once, and
-// needs no fsync of its own wherever the old fact is still safe to believe. prefix.go and cleaned_offset.go own them.
+// needs no fsync of its own wherever the old fact is still safe to believe. prefix.go, cleaned_offset.go,
+// start_mark.go and in_sync_mark.go own them.
 
 // foundMarks holds the offsets of the marks that loading has found. A directory has several of one kind only if
 // somebody has copied one log over another.
 type foundMarks struct {
-	prefixes, cleaned []int64
+	prefixes, cleaned, starts []int64
 }
 
 // readMark takes a name for which layout.IsMark holds.
@@ -27,6 +28,10 @@ func (ld *loader) readMark(name string) {
 		ld.marks.prefixes = append(ld.marks.prefixes, offset)
 	} else if offset, ok := layout.ParseCleanedMark(name); ok {
 		ld.marks.cleaned = append(ld.marks.cleaned, offset)
+	} else if offset, ok := layout.ParseStartMark(name); ok {
+		ld.marks.starts = append(ld.marks.starts, offset)
+	} else if name == layout.InSyncMark {
+		ld.l.hasInSyncMark = true
 	}
 }
 
@@ -50,6 +55,19 @@ func (l *Log) createMark(name string) error {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 	return f.Close()
+}
+
+// replaceMark renames a mark, or creates the new one if the old one does not exist. mu is held.
+func (l *Log) replaceMark(oldName, newName string) error {
+	l.flushing.dirChanges++
+	err := l.fsys.Rename(l.path(oldName), l.path(newName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return l.createMark(newName)
+	}
+	if err != nil {
+		return fmt.Errorf("rename %s: %w", oldName, err)
+	}
+	return nil
 }
 
 // unlinkFiles removes those of the files in the log's directory that exist, without an fsync.

@@ -68,15 +68,15 @@ func TestARollLeavesItsTruncationsToTheFlush(t *testing.T) {
 	}
 }
 
-// Tiered storage uploads the index files as they are.
-func TestASealedSegmentHasTrimmedIndexesBeforeItsFlush(t *testing.T) {
+// Tiered storage uploads the index files as they are, and a crash must not end the log below an uploaded segment.
+func TestASegmentIsFlushedAndTrimmedBeforeItsUpload(t *testing.T) {
 	g := newGappedLog(t, 1)
 	sealed, err := g.SealedAt(0)
 	g.must(err)
 	files, err := g.OpenSealed(sealed)
 	g.must(err)
 	defer files.Close()
-	if files.Times.Size() != 12 {
-		t.Errorf("a time index with one entry has %d bytes", files.Times.Size())
+	if files.Times.Size() != 12 || g.RecoveryPoint() < sealed.Next {
+		t.Errorf("a time index with one entry has %d bytes, and the recovery point is %d", files.Times.Size(), g.RecoveryPoint())
 	}
 }

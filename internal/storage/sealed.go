@@ -75,8 +75,11 @@ func (f *SealedFiles) Close() {
 }
 
 // OpenSealed opens a segment's files. It fails if the log was truncated after SealedAt.
+//
+// It first flushes the segment, which also trims its indexes. Otherwise a power cut could end the log below
+// records that remote storage has, and their offsets would be given out again.
 func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
-	if err := s.segment.TrimIndexes(); err != nil { // the flush after its roll may not have done that yet
+	if err := l.flushTo(s.Next); err != nil {
 		return nil, err
 	}
 	l.mu.Lock()

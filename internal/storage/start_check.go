@@ -9,11 +9,6 @@ package storage
 // runs before recovery, which rebuilds the epochs. Without epochs, the checkpoint is believed.
 func (ld *loader) checkStart() {
 	epochs := ld.l.epochs.All()
-	isAtFirstSegment := len(ld.segments) > 0 && ld.opts.StartOffset == ld.segments[0].Base
-	epochsAgree := len(epochs) > 0 && ld.opts.StartOffset <= epochs[0].Start
-	if ld.opts.StartKnown && (isAtFirstSegment || epochsAgree) {
-		ld.l.removals.deletedTo.Store(ld.opts.StartOffset)
-	}
 	if !ld.opts.CheckStart || len(epochs) == 0 || ld.opts.StartOffset <= epochs[0].Start {
 		return
 	}
@@ -22,14 +17,6 @@ func (ld *loader) checkStart() {
 
 // RejectedStart returns the checkpointed log start offset if loading has ignored it, and otherwise 0.
 func (l *Log) RejectedStart() int64 { return l.loaded.rejectedStart }
-
-// IsStartConfirmed reports whether AdvanceStart has put the log start offset where it is. Such a log keeps
-// its entry in log-start-offset-checkpoint, so the result outlasts a restart. A log that has lost its
-// first segments starts above its entry, and gets no new one. It is always false without LogOptions.CheckStart.
-func (l *Log) IsStartConfirmed() bool {
-	start := l.start.Load()
-	return l.loaded.checksStart && start > 0 && start == l.removals.deletedTo.Load()
-}
 
 // StartMoved reports whether AdvanceStart has moved the log start offset since StartCheckpoint. It is
 // always false without LogOptions.CheckStart.

@@ -215,7 +215,7 @@ func (ld *loader) tieredStart() int64 {
 // StartCheckpoint returns the log's entry for log-start-offset-checkpoint. needed is false if the
 // log is not tiered and starts at its first segment, because loading then finds the same offset
 // without an entry. An entry stays until the directory is fsynced, because a power cut can bring the
-// deleted segments back until then. It also stays as long as it confirms the start; see IsStartConfirmed.
+// deleted segments back until then.
 func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -225,9 +225,11 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	}
 	hasMoved := l.removals.startMoved.Swap(false)
 	segmentsMayReturn := (hasMoved || l.removals.hasStartEntry) && l.flushing.dirChanges != l.flushing.dirChangesSynced
-	needed = cfg.Tier != nil || start != l.views.published.segments[0].Base || l.removals.isChangingDir || segmentsMayReturn ||
-		l.IsStartConfirmed()
+	needed = cfg.Tier != nil || start != l.views.published.segments[0].Base || l.removals.isChangingDir || segmentsMayReturn
 	l.removals.hasStartEntry = needed
+	if !l.health.closed && l.health.failure == nil {
+		_ = l.failOnError(l.storeStartMark()) // on an error, the log takes its directory offline
+	}
 	if needed {
 		l.confirmStart(start)
 	}

@@ -69,7 +69,7 @@ type publisher struct {
 	reported      map[protocol.PartitionID]bool
 	// replaced holds the replicas that were assigned to another log directory than this broker's when
 	// it started, until they are back in the ISR. A restart forgets them. The controller still knows
-	// an emptied log then, because it has no leader epoch.
+	// an emptied log then, because it has no leader epoch, and has never been in sync.
 	replaced map[protocol.PartitionID]bool
 }
 
@@ -134,6 +134,7 @@ func (p *publisher) logToReport(id protocol.PartitionID, state *image.Partition)
 		}
 	} else if inISR && state.HasLeader() {
 		delete(p.replaced, id)
+		p.noteInSync(id)
 	}
 	if state.HasLeader() || len(state.Replicas) == 1 || inISR || slices.Contains(state.ELR, self) {
 		return protocol.ReportedLog{}, false
@@ -151,10 +152,22 @@ func (p *publisher) logToReport(id protocol.PartitionID, state *image.Partition)
 	return reported, true
 }
 
+// noteInSync lets an empty log show later that it is not that of an emptied disk.
+func (p *publisher) noteInSync(id protocol.PartitionID) {
+	partition, err := p.r.Replicas.PartitionByID(id.TopicID, id.Partition)
+	if err != nil {
+		return
+	}
+	if log := partition.Log(); log != nil {
+		_ = log.NoteInSync() // on an error, the log takes its directory offline
+	}
+}
+
 // describeLog returns the offsets and leader epochs of a log.
 func describeLog(log replica.Log) protocol.ReportedLog {
 	extent := log.Extent()
 	l := protocol.ReportedLog{LastEpoch: -1, StartOffset: extent.Start, EndOffset: extent.End, HighWatermark: log.HighWatermark()}
+	l.WasInSyncWhileEmpty = log.WasInSyncWhileEmpty()
 	l.Start = protocol.StartUnconfirmed
 	if log.IsStartConfirmed() {
 		l.Start = protocol.StartConfirmed

@@ -11,7 +11,7 @@ import (
 //
 // The evidence is another log's start offset. A broker that has lost its first segments starts later
 // too, and its followers adopt that offset. So an offset counts only if every log that starts there
-// confirms it.
+// confirms it. The first epoch that such a log reports is the one that the leader most likely has too.
 func (c Comparison) MissedDeletion(leader int32) (missed registration.Deletion) {
 	i := slices.IndexFunc(c.Replicas, func(r Replica) bool { return r.Broker == leader && r.Log != nil })
 	if i < 0 {
@@ -23,7 +23,7 @@ func (c Comparison) MissedDeletion(leader int32) (missed registration.Deletion) 
 		}
 		start := r.Log.StartOffset
 		if start > max(missed.Offset, c.Replicas[i].Log.StartOffset) && c.isStartConfirmed(start) {
-			missed = registration.Deletion{Offset: start, LastEpoch: r.Log.latestEpoch()}
+			missed = registration.Deletion{Offset: start, LastEpoch: r.Log.Epochs[0].Epoch}
 		}
 	}
 	return missed

@@ -25,12 +25,18 @@ type Log struct {
 	IsStartConfirmed bool
 	// RepeatsDeletions is set if the broker's release acts on a registration.Deletion.
 	RepeatsDeletions bool
+	// WasInSyncWhileEmpty is set if the log has been in the ISR without any record or epoch.
+	WasInSyncWhileEmpty bool
 }
 
 // isStandIn reports whether the last leader's log may be another than the one that it led with. A
 // leader stores its epoch even if it appends nothing. So a log without any epoch or record was
-// created after its broker led, however often that broker has restarted since.
-func (l *Log) isStandIn() bool { return l.Replaced || (l.EndOffset == 0 && len(l.Epochs) == 0) }
+// created after its broker led, however often that broker has restarted since. The exception is an empty
+// follower that was elected while it was already down.
+func (l *Log) isStandIn() bool {
+	isBlank := l.EndOffset == 0 && len(l.Epochs) == 0
+	return l.Replaced || (isBlank && !l.WasInSyncWhileEmpty)
+}
 
 // latestEpoch returns the last epoch, which may have no records.
 func (l *Log) latestEpoch() int32 { return l.epochBefore(l.EndOffset + 1) }

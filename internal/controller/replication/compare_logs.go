@@ -107,6 +107,7 @@ func electionLog(l protocol.ReportedLog) election.Log {
 	log := election.Log{
 		StartOffset: l.StartOffset, EndOffset: l.EndOffset, HighWatermark: l.HighWatermark, Replaced: l.Replaced,
 		IsStartConfirmed: l.Start == protocol.StartConfirmed, RepeatsDeletions: l.Start != protocol.StartUnreported,
+		WasInSyncWhileEmpty: l.WasInSyncWhileEmpty,
 	}
 	for _, e := range l.Epochs {
 		log.Epochs = append(log.Epochs, election.Epoch(e))

@@ -12,9 +12,9 @@ const deletionTag = 20370
 
 const offsetBytes, deletionBytes = 8, 12
 
-// Deletion says that a partition's records below Offset were deleted, as far as their leader epoch is at
-// most LastEpoch. A record of a later epoch is live: an unclean election has given its offset out again.
-// The statement therefore stays true, and a broker may act on it at any later time.
+// Deletion says that the records below Offset were deleted in every log that has the leader epoch LastEpoch, as far
+// as their own epoch is at most that. Any other record may be live: an unclean election can give an offset out
+// again. The statement therefore stays true, and a broker may act on it at any later time.
 type Deletion struct {
 	Offset    int64
 	LastEpoch int32

@@ -8,7 +8,11 @@ const (
 	prefixMarkFormat  = "ottla-prefix-%d" + DeletedSuffix
 	gapMarkFormat     = "ottla-gap-%d-%d" + DeletedSuffix
 	cleanedMarkFormat = "ottla-cleaned-%d" + DeletedSuffix
+	startMarkFormat   = "ottla-start-%d" + DeletedSuffix
 )
+
+// InSyncMark says that the replica has been in sync while it had no record.
+const InSyncMark = "ottla-in-sync" + DeletedSuffix
 
 // PrefixMark returns the name that says: above this offset, each gap that is no hole has a GapMark.
 func PrefixMark(offset int64) string { return fmt.Sprintf(prefixMarkFormat, offset) }
@@ -21,6 +25,12 @@ func CleanedMark(offset int64) string { return fmt.Sprintf(cleanedMarkFormat, of
 
 // ParseCleanedMark is the inverse of CleanedMark.
 func ParseCleanedMark(name string) (offset int64, ok bool) { return parseMark(name, cleanedMarkFormat) }
+
+// StartMark returns the name that says: the partition's leader has deleted the records below this offset.
+func StartMark(offset int64) string { return fmt.Sprintf(startMarkFormat, offset) }
+
+// ParseStartMark is the inverse of StartMark.
+func ParseStartMark(name string) (offset int64, ok bool) { return parseMark(name, startMarkFormat) }
 
 func parseMark(name, format string) (offset int64, ok bool) {
 	_, err := fmt.Sscanf(name, format, &offset)
@@ -45,5 +55,6 @@ func IsMark(name string) bool {
 	_, isPrefix := ParsePrefixMark(name)
 	_, isGap := ParseGapMark(name)
 	_, isCleaned := ParseCleanedMark(name)
-	return isPrefix || isGap || isCleaned
+	_, isStart := ParseStartMark(name)
+	return isPrefix || isGap || isCleaned || isStart || name == InSyncMark
 }

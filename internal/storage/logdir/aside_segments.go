@@ -115,7 +115,7 @@ func (m *Manager) settleAside(watched *asideLog) (isDone bool) {
 
 // describe names the first segment that stays, or else the first that waits.
 func (a *asideLog) describe() string {
-	s, why := a.segments[0], "the log has not reached its end again"
+	s, why := a.segments[0], fmt.Sprintf("the log has committed only the offsets below %d", a.log.HighWatermark())
 	if i := slices.IndexFunc(a.segments, func(s *aside.Segment) bool { return s.State == aside.Kept }); i >= 0 {
 		s, why = a.segments[i], a.segments[i].Reason
 	}

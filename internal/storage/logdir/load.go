@@ -320,7 +320,7 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 		if err := l.FlushRecovered(); err != nil {
 			return nil, errors.Join(err, l.CloseFiles())
 		}
-	case !ld.clean:
+	case !ld.clean || l.HasUnsyncedMarks():
 		ld.mu.Lock()
 		ld.unflushed = append(ld.unflushed, l)
 		ld.mu.Unlock()

@@ -128,7 +128,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if current == nil || future == nil {
 		return nil, fmt.Errorf("the source or target directory of the move of %s is offline: %w", tp, kerr.KafkaStorageError)
 	}
-	if err := errors.Join(future.log.InheritCleanedOffset(current.log), future.log.Close()); err != nil {
+	if err := errors.Join(future.log.InheritCleanedOffset(current.log), future.log.InheritStartMark(current.log), future.log.Close()); err != nil {
 		m.fail(future.dir, err)
 		return current.log, nil
 	}
