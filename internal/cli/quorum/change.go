@@ -222,20 +222,14 @@ func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey)
 	if err != nil || !first.hasVoter(key) {
 		return err
 	}
-	lastFetches := map[int32]int64{}
-	for _, v := range first.Voters {
-		lastFetches[v.ID] = v.LastFetch
-	}
+	fetches := fetchCounts{}
+	fetches.running(first)
 	for deadline := time.Now().Add(voterPatience); ; time.Sleep(100 * time.Millisecond) {
 		q, err := loadView(ctx, a)
 		if err != nil {
 			return err
 		}
-		isRunning := map[int32]bool{}
-		for _, v := range q.Voters {
-			isRunning[v.ID] = v.ID == q.Leader || (v.LastFetch >= 0 && v.LastFetch != lastFetches[v.ID])
-		}
-		err = voterset.CheckRemoval(key.ID, isRunning)
+		err = voterset.CheckRemoval(key.ID, fetches.running(q))
 		if err == nil {
 			return nil
 		}
@@ -243,6 +237,23 @@ func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey)
 			return fmt.Errorf("cannot remove controller %d: %w", key.ID, err)
 		}
 	}
+}
+
+// fetchCounts holds the different times of each voter's last fetch that the leader has reported.
+type fetchCounts map[int32]map[int64]bool
+
+// running adds a view, and says which voters have fetched since the first one. One new time proves nothing, because
+// the leader also notes the end of a fetch that has waited for records, even if its sender has failed.
+func (f fetchCounts) running(q *View) map[int32]bool {
+	isRunning := map[int32]bool{}
+	for _, v := range q.Voters {
+		if f[v.ID] == nil {
+			f[v.ID] = map[int64]bool{}
+		}
+		f[v.ID][v.LastFetch] = true
+		isRunning[v.ID] = v.ID == q.Leader || len(f[v.ID]) > 2
+	}
+	return isRunning
 }
 
 func loadView(ctx context.Context, a *admin.Client) (*View, error) {
