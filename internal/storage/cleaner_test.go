@@ -384,8 +384,8 @@ func TestALoadCorrectsTheCleanerCheckpoint(t *testing.T) {
 	}
 }
 
-// Only the checkpoint says how far Kafka has compacted a log, and that must outlast a lower entry.
-func TestALowerEntryKeepsWhatKafkaRemoved(t *testing.T) {
+// Only the checkpoint says how far Kafka has compacted a log, and that must outlast the lower entry that a load writes.
+func TestALoadKeepsWhatKafkaRemoved(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t"}
 	m := newManaged(t, nil)
 	m.do(func() {

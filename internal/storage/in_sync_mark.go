@@ -16,8 +16,9 @@ func (l *Log) NoteInSync() error {
 	if l.hasInSyncMark || l.health.closed || l.health.failure != nil {
 		return nil
 	}
-	l.hasInSyncMark = true
-	return l.failOnError(l.createMark(layout.InSyncMark))
+	err := l.createMark(layout.InSyncMark)
+	l.hasInSyncMark = err == nil
+	return l.failOnError(err)
 }
 
 // WasInSyncWhileEmpty reports whether NoteInSync has stored its mark.

@@ -30,8 +30,11 @@ func (l *Log) storeStartMark() error {
 	if old == offset || !l.loaded.checksStart {
 		return nil
 	}
+	if err := l.replaceMark(layout.StartMark(old), layout.StartMark(offset)); err != nil {
+		return err
+	}
 	l.removals.startMark = offset
-	return l.replaceMark(layout.StartMark(old), layout.StartMark(offset))
+	return nil
 }
 
 func (ld *loader) loadStartMark() error {

@@ -142,7 +142,7 @@ func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, r
 	}
 }
 
-// KeepSetAside turns the log that StartOver has set aside into a stray log, which is never deleted.
+// KeepSetAside turns the log that StartOver has set aside into a stray log, which goes only with its topic.
 func (m *Manager) KeepSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
 	if path := m.releaseSetAside(tp, topicID, layout.StrayDirSuffix); path != "" {
 		m.events.log(strayRenamed, tp, reason, "dir", path)
