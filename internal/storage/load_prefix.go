@@ -116,14 +116,12 @@ func (ld *loader) startPrefix() error {
 	if err := ld.forgetNotedHoles(); err != nil {
 		return err
 	}
-	isNew := len(ld.marks.prefixes) == 0
-	if isNew {
+	if len(ld.marks.prefixes) == 0 {
 		l.prefix.from = ld.logEnd
-		if err := l.createMark(layout.PrefixMark(ld.logEnd)); err != nil {
-			return err
-		}
+		return l.changePrefix(func() error { return l.createMark(layout.PrefixMark(ld.logEnd)) })
 	}
-	if isNew || !ld.opts.Clean { // a killed process may not have synced its mark
+	if l.prefix.hasUnsyncedMark {
+		l.flushing.dirChanges++
 		l.prefix.durableAt = l.flushing.dirChanges
 	}
 	return nil

@@ -32,6 +32,8 @@ func (ld *loader) readMark(name string) {
 		ld.marks.starts = append(ld.marks.starts, offset)
 	} else if name == layout.InSyncMark {
 		ld.l.hasInSyncMark = true
+	} else if name == layout.UnsyncedMark {
+		ld.l.prefix.hasUnsyncedMark = true
 	}
 }
 

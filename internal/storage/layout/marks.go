@@ -11,6 +11,9 @@ const (
 	startMarkFormat   = "ottla-start-%d" + DeletedSuffix
 )
 
+// UnsyncedMark says that the prefix mark, or the removal of a gap mark, may not be durable yet.
+const UnsyncedMark = "ottla-unsynced" + DeletedSuffix
+
 // InSyncMark says that the replica has been in sync while it had no record.
 const InSyncMark = "ottla-in-sync" + DeletedSuffix
 
@@ -56,5 +59,5 @@ func IsMark(name string) bool {
 	_, isGap := ParseGapMark(name)
 	_, isCleaned := ParseCleanedMark(name)
 	_, isStart := ParseStartMark(name)
-	return isPrefix || isGap || isCleaned || isStart || name == InSyncMark
+	return isPrefix || isGap || isCleaned || isStart || name == InSyncMark || name == UnsyncedMark
 }
