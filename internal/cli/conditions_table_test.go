@@ -38,7 +38,7 @@ var forms = []form{
 	{"topics --create --topic new --replication-factor 1", `Created topic new`, changes | controller},
 	{"topics --create --topic t0", `errors.TopicExistsException: `, changes | controller},
 	{"topics --alter --topic grow --partitions 4", `exit 0`, changes | controller},
-	{"topics --delete --topic old.+", `exit 0`, changes | controller},
+	{"topics --delete --topic old0,old1,old2", `exit 0`, changes | controller},
 	{`get-offsets --topic t\d+|solo`, `(t\d+:0:\d+\n.*:1:0\n.*:2:0\n){$TOPICS}`, 0},
 	{"get-offsets --topic t0 --partitions 0 --time max-timestamp", `t0:0:\d\n`, 0},
 	{"delete-records --offset-json-file $DIR/cut.json", `cut-0\tlow_watermark: 1\n.*cut-1\tlow_watermark: 1\n.*cut-2\tlow_watermark: 1\n`, changes},
