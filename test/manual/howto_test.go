@@ -65,12 +65,25 @@ func walk(t *testing.T, secured bool) {
 	for i := range 2 {
 		w.run(1, w.block("Procedures", i))
 	}
+	w.readSavedRecords()
 	for id := range w.blocks {
 		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == movingLog || id.heading == "Create certificates" || id.heading == "Protect topics"
 		if !w.used[id] && !hasOwnTest && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
+}
+
+// readSavedRecords follows the runbooks with copies of a segment, named like the files that a broker sets aside.
+func (w *walkthrough) readSavedRecords() {
+	const aside = "/var/lib/ottla/orders-0/00000000000000005200.log.1799136000000.aside"
+	const truncated = "/var/lib/ottla/truncated.orders-0.0-stray"
+	w.run(1, "mkdir "+truncated+"\ncat /var/lib/ottla/orders-0/*.log | tee "+aside+" >"+truncated+"/00000000000000000000.log")
+	for i := range 2 {
+		w.await(1, strings.TrimSpace(w.block("Disks and logs", i)), "payload: first-order")
+	}
+	w.run(1, strings.Replace(w.block("Procedures", 2), "FILE", aside, 1))
+	w.await(1, "ottla console-consumer --topic orders --partition 0 --offset 0 --timeout-ms 3000", "(?s)first-order.*first-order")
 }
 
 func newWalkthrough(t *testing.T, secured bool) *walkthrough {
