@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/raft/quorumstate"
@@ -194,10 +193,10 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 		l.epochCommitted = true
 		q.logger.Debug("Committed first record of the epoch", "epoch", q.election.Epoch, "highWatermark", hw)
 	}
-	now := q.env.Now().UnixMilli()
+	now := q.env.Now()
 	for _, b := range q.uncommitted {
 		if b.LastOffset >= q.highWatermark && b.LastOffset < hw {
-			q.CommitLatency.Observe(duration.Millis(now - b.AppendTime))
+			q.CommitLatency.Observe(now.Sub(time.UnixMilli(b.AppendTime)))
 		}
 	}
 	q.highWatermark = hw

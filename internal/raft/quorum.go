@@ -72,6 +72,7 @@ type Quorum struct {
 	leaderReport atomic.Pointer[leaderReport]
 
 	// CommitLatency measures, on the leader, the time from a batch's append to its commit.
+	// The append's timestamp is rounded down to a millisecond, so the figure is up to 1 ms too high.
 	CommitLatency latency.Histogram
 	Counters      Counters
 }
