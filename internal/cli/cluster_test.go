@@ -110,7 +110,10 @@ func TestMonitor(t *testing.T) {
 		t.Fatalf("exit %d", code)
 	}
 	var sums map[string]float64
-	for begun := time.Now(); sums["kafka_server_replicamanager_partitioncount"] != 8 && time.Since(begun) < time.Minute; { // brokers learn of a topic after its client
+	isCounted := func() bool { // brokers learn of a topic after its client, and time a request after its response
+		return sums["kafka_server_replicamanager_partitioncount"] == 8 && sums[`kafka_network_requestmetrics_totaltimems_count{request="Produce"}`] > 0
+	}
+	for begun := time.Now(); !isCounted() && time.Since(begun) < time.Minute; {
 		sums = map[string]float64{}
 		for i, line := range c.lines[:3] {
 			_, addr, _ := strings.Cut(line, "HTTP at ")
