@@ -17,7 +17,7 @@ func TestSettingsExplainThemselves(t *testing.T) {
 	for name, want := range map[string]string{
 		"ottla.http.listener":            "The host:port of health checks and metrics. Empty turns them off.",
 		"min.insync.replicas":            "The default of the topic setting min.insync.replicas. Type: int. Valid: [1,...]. Works as in Kafka.",
-		"create.topic.policy.class.name": "Type: class. Unsupported: Ottla cannot load Java classes, so the policy is not enforced.",
+		"create.topic.policy.class.name": "Type: class. Unsupported: Ottla cannot load Java classes, so a controller does not start with it.",
 	} {
 		if got := Lookup(ScopeNode, name).Documentation(); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)

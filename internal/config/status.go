@@ -27,7 +27,7 @@ var reasons = map[string]string{
 	"jmx":         "Ottla serves Prometheus metrics and has no JVM samplers",
 	"linger":      "Ottla batches concurrent appends without waiting",
 	"plugin":      "Ottla cannot load Java classes",
-	"policy":      "Ottla cannot load Java classes, so the policy is not enforced",
+	"policy":      "Ottla cannot load Java classes, so a controller does not start with it",
 	"purgatory":   "Ottla removes completed requests without a periodic purge",
 	"sticky":      "the only task assignor is sticky, which assigns no warm-up tasks",
 	"threads":     "Ottla has no JVM thread pools or queues between them",

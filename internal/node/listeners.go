@@ -22,7 +22,7 @@ var securityProtocols = map[string]int16{config.Plaintext: 0, config.SSL: 1, con
 // Check reports the unsupported settings and the ports in use that would make Open fail. It does
 // not look at the directories, so callers can use it before they format one.
 func Check(e env.Env, cfg *config.Node) error {
-	if err := checkSupported(cfg); err != nil {
+	if err := checkStart(e, cfg); err != nil {
 		return err
 	}
 	n := &Node{env: e, cfg: cfg, server: server.New(e, server.OptionsFrom(cfg)), addresses: map[string]string{}}

@@ -157,7 +157,7 @@ func Open(o Options) (*Node, error) {
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
 	}
-	if err := checkSupported(n.cfg); err != nil {
+	if err := checkStart(n.env, n.cfg); err != nil {
 		return nil, err
 	}
 	if err := n.openSecurity(); err != nil {

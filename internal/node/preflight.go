@@ -17,7 +17,7 @@ import (
 // is running.
 func CheckSettings(e env.Env, cfg *config.Node) error {
 	n := &Node{env: e, cfg: cfg}
-	problems := []error{checkSupported(cfg), n.openSecurity(), n.openTelemetry()}
+	problems := []error{checkStart(e, cfg), n.openSecurity(), n.openTelemetry()}
 	// If the authorizer's settings are invalid, openSecurity has returned before it looked at the
 	// listeners. Check the listeners separately, so that all problems are reported at once.
 	if _, err := authz.New(e, cfg); err != nil {

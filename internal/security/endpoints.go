@@ -81,6 +81,9 @@ func (e *Endpoints) Validate(next *config.Node) error {
 			continue
 		}
 		p, err := e.newProfile(next, name, slog.New(slog.DiscardHandler))
+		if err == nil {
+			err = checkTrustStore(next, name)
+		}
 		if err == nil && old != nil && old.Store != nil && p.Store != nil {
 			err = old.Store.CheckSuccessor(p.Store, name == next.InterBrokerListener)
 		}

@@ -87,19 +87,25 @@ func (e *Endpoints) newProfile(n *config.Node, listener string, log *slog.Logger
 			FailureDelay: v.Millis("connection.failed.authentication.delay.ms"), Timeout: v.Millis("socket.connection.setup.timeout.max.ms"),
 		},
 		node: n, listener: listener, view: v, endpoints: e, log: log,
-		serves: slices.ContainsFunc(n.Listeners, func(l config.Listener) bool { return l.Name == listener }),
+		serves: serves(n, listener),
+	}
+	b.clientAuth = clientAuthOf(n, listener)
+	// A listener of the file may get its trust store from dynamic settings that are not loaded yet.
+	// It accepts no certificate until then.
+	if err := checkTrustStore(n, listener); err != nil && !serves(e.static, listener) {
+		return nil, err
 	}
 	switch n.SecurityProtocol(listener) {
 	case config.SSL:
-		b.clientAuth = v.String("ssl.client.auth")
 		return b.Profile, b.addTLS()
 	case config.SASLPlaintext:
 		return b.Profile, b.addSASL()
 	case config.SASLSSL:
-		key := config.ListenerKey(listener, "ssl.client.auth")
-		given, _ := n.Lookup(key)
-		if b.clientAuth = config.Trim(given); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
-			log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", "key", key)
+		if b.clientAuth == "" && b.serves && v.String(clientAuthKey) != "none" {
+			log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", "key", config.ListenerKey(listener, clientAuthKey))
+		}
+		if b.clientAuth == "requested" && certs.RequireTrustStore(v) != nil {
+			b.clientAuth = "none" // SASL names the client, and no certificate could be verified
 		}
 		return b.Profile, errors.Join(b.addTLS(), b.addSASL())
 	}

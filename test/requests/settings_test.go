@@ -191,7 +191,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	onlyOurs(t)
 	const ofGroup = 32
 	metrics := freeAddr(t)
-	n := start(t, "ottla.http.listener="+metrics, "create.topic.policy.class.name=com.example.Policy",
+	n := start(t, "ottla.http.listener="+metrics, "client.quota.callback.class=com.example.Quotas",
 		"listener.name.plaintext.connections.max.idle.ms=5", "principal.builder.class=com.example.Builder")
 	is(t, "cluster", n.put(ofBroker, "", "metric.reporters=com.example.Reporter"), 0)
 	is(t, "group", n.put(ofGroup, "g", "streams.num.warmup.replicas=1"), 0)
@@ -201,7 +201,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	}
 	for range 2 { // when they are set, and from the stored metadata
 		for _, s := range [][3]string{
-			{"node", "create.topic.policy.class.name", "unsupported"}, {"node", "metric.reporters", "unsupported"},
+			{"node", "client.quota.callback.class", "unsupported"}, {"node", "metric.reporters", "unsupported"},
 			{"node", "listener.name.plaintext.connections.max.idle.ms", "invalid"}, {"node", "log.segment.bytes", "invalid"},
 			{"node", "principal.builder.class", "unsupported"},
 			{"group", "streams.num.warmup.replicas", "n/a"},

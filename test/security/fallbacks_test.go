@@ -1,7 +1,6 @@
 package security
 
 import (
-	"crypto/tls"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,26 +10,6 @@ import (
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
-
-// As in Kafka, SASL_SSL needs ssl.client.auth with its prefix. The node says so, and still needs the login.
-func TestUnprefixedClientAuthIsReported(t *testing.T) {
-	t.Parallel()
-	p := newPKI(t)
-	n := start(t, "SASL_SSL", p.settings(p.issue("node", time.Hour)), passwordSettings, "ssl.client.auth=required")
-	n.WaitFor(t, "key="+clients+"ssl.client.auth")
-	n.accepts(t, "alice", kgo.DialTLSConfig(p.config()), kgo.SASL(alice.AsSha256Mechanism()))
-	n.refuses(t, "came before", kgo.DialTLSConfig(p.config(p.issue("alice", time.Hour))))
-}
-
-// Without a trust store the system's CAs count, which do not include the one that signed the node's key.
-func TestMissingTrustStoreAdmitsNoPrivateAuthority(t *testing.T) {
-	t.Parallel()
-	p := newPKI(t)
-	n := start(t, "SSL", "ssl.keystore.type=PEM", "ssl.keystore.location="+p.issue("node", time.Hour), "ssl.client.auth=required")
-	config := p.config(p.issue("alice", time.Hour))
-	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &config.Certificates[0], nil }
-	n.refuses(t, "unknown authority", kgo.DialTLSConfig(config))
-}
 
 func TestExpiredOwnCertificateIsReported(t *testing.T) {
 	t.Parallel()

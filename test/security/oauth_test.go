@@ -121,7 +121,7 @@ func TestOAuth(t *testing.T) {
 
 func TestUnsecuredOAuth(t *testing.T) {
 	t.Parallel()
-	n := start(t, "SASL_PLAINTEXT", "sasl.enabled.mechanisms=OAUTHBEARER", clients+"oauthbearer."+oauthModule+";")
+	n := start(t, "SASL_PLAINTEXT", "sasl.enabled.mechanisms=OAUTHBEARER", clients+"oauthbearer."+oauthModule+" unsecuredLoginStringClaim_sub=node;")
 	n.WaitFor(t, "WARN OAUTHBEARER accepts unsigned tokens")
 	tool(t, n.listTopics(t, "security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER", oauthModule+" unsecuredLoginStringClaim_sub=alice;")...)
 }

@@ -59,8 +59,7 @@ func TestFindings(t *testing.T) {
 		text string
 	}{
 		{"", 0, "below min.insync.replicas while node 1 is down: orders\n"},
-		{"create.topic.policy.class.name=com.example.Policy", 0, "the policy is not enforced; once a controller runs Ottla, clients can create topics"},
-		{"create.topic.policy.class.name=com.example.Policy\nalter.config.policy.class.name=com.example.Policy", 0, "Blockers: 0, warnings: 3,"},
+		{"client.quota.callback.class=com.example.Quotas", 0, "the plugin's limits end"},
 		{"metric.reporters=com.linkedin.kafka.cruisecontrol.metricsreporter.CruiseControlMetricsReporter", 0, "Blockers: 0, warnings: 2,"},
 		{"metric.reporters=com.example.Reporter", 0, "Blockers: 0, warnings: 1,"},
 		{"socket.send.buffer.bytes=102400", 0, "socket.send.buffer.bytes=102400 limits a connection to about 51 MB/s at a round trip of 2 ms, and to 5.1 MB/s"},

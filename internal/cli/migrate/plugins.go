@@ -8,12 +8,6 @@ func lossOf(key, value string) string {
 	switch {
 	case strings.TrimSpace(value) == "":
 		return ""
-	case key == "create.topic.policy.class.name":
-		return "; once a controller runs Ottla, clients can create topics that the policy rejects. " +
-			"Restate its rules with the settings ottla.topic.policy.*, or restrict Create with ACLs"
-	case key == "alter.config.policy.class.name":
-		return "; once a controller runs Ottla, clients can store settings that the policy rejects. " +
-			"Restate its rules with ottla.topic.policy.config.ranges and ottla.topic.protected.regex, or restrict AlterConfigs with ACLs"
 	case key == "client.quota.callback.class":
 		return "; the plugin's limits end. Set client quotas with ottla configs"
 	case key == "metric.reporters" && strings.Contains(value, "CruiseControlMetricsReporter"):

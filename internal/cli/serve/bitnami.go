@@ -141,7 +141,7 @@ func (b *bitnami) derive() {
 	protocols := b.protocols()
 	for _, listener := range slices.Sorted(maps.Keys(protocols)) {
 		if strings.HasSuffix(protocols[listener], config.SSL) {
-			b.deriveTLS(listener)
+			b.deriveTLS(listener, protocols[listener])
 		}
 		if strings.HasPrefix(protocols[listener], "SASL_") {
 			b.deriveSASL(listener)
@@ -170,8 +170,11 @@ func (b *bitnami) protocols() map[string]string {
 
 func isSeparator(r rune) bool { return r == ',' || r == ';' || r <= ' ' }
 
-func (b *bitnami) deriveTLS(listener string) {
-	b.set("ssl.client.auth", cmp.Or(b.variables["TLS_CLIENT_AUTH"], "required"))
+func (b *bitnami) deriveTLS(listener, protocol string) {
+	b.set("ssl.client.auth", b.variables["TLS_CLIENT_AUTH"])
+	if protocol == config.SSL { // the image's default never applied to SASL_SSL
+		b.set("ssl.client.auth", "required")
+	}
 	b.set(config.ListenerKey(listener, "ssl.client.auth"), b.variables["TLS_"+listener+"_CLIENT_AUTH"])
 	kind, password := cmp.Or(config.Upper(b.variables["TLS_TYPE"]), "JKS"), b.variables["CERTIFICATE_PASSWORD"]
 	b.set("ssl.keystore.type", kind)

@@ -67,6 +67,9 @@ func serverTLS(cfg *config.Node, log *slog.Logger) (*tls.Config, error) {
 	if err := store.CheckServer(clientAuth); err != nil {
 		return nil, err
 	}
+	if err := certs.RequireTrustStore(cfg.ListenerView(name)); err != nil && clientAuth != "" && !strings.EqualFold(clientAuth, "none") {
+		return nil, err
+	}
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		return store.Server(clientAuth), nil
 	}}, nil

@@ -108,6 +108,9 @@ func (s *Store) Server(clientAuth string) *tls.Config {
 		if err := s.checkSuite(state); err != nil || len(state.PeerCertificates) == 0 {
 			return err
 		}
+		if m.roots == nil {
+			return errNoTrustStore
+		}
 		if err := m.verify(state.PeerCertificates, x509.ExtKeyUsageClientAuth); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 		}

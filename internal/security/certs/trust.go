@@ -3,6 +3,7 @@ package certs
 import (
 	"cmp"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -27,6 +28,21 @@ func withJVMTrustStore(v config.View) (config.View, error) {
 	kind, _ := config.SystemProperty(jvmTrustStore + "Type")
 	overrides := map[string]string{"ssl.truststore.location": path, "ssl.truststore.password": password, "ssl.truststore.type": cmp.Or(kind, "JKS")}
 	return func(key string) string { return cmp.Or(overrides[key], v(key)) }, nil
+}
+
+// errNoTrustStore is why a listener without a trust store accepts no client certificate. Java would
+// accept those of all public authorities, which anybody can get.
+var errNoTrustStore = errors.New("ssl.client.auth asks for client certificates, but no trust store says whose to accept. " +
+	"Set ssl.truststore.location to a file with the authorities of your clients")
+
+// RequireTrustStore fails unless the settings or KAFKA_OPTS name a trust store, which a server needs
+// to verify client certificates.
+func RequireTrustStore(v config.View) error {
+	path, _ := config.SystemProperty(jvmTrustStore)
+	if path+v.String("ssl.truststore.location")+v.String("ssl.truststore.certificates") == "" {
+		return errNoTrustStore
+	}
+	return nil
 }
 
 // JVMAuthorities returns the certificates of the trust store that KAFKA_OPTS names, if it names one.

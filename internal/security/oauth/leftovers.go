@@ -17,22 +17,28 @@ const (
 	strimziJWKS      = "oauth.jwks.endpoint.uri"
 )
 
-// checkUnsecured fails if the configuration shows that the listener was meant to verify tokens. The
-// unsecured validator is Kafka's default, so deleting the line of another handler selects it.
+// checkUnsecured fails unless the configuration asks for unsigned tokens: it names the unsecured
+// handler, or one of its options and nothing that belongs to an identity provider. That validator is
+// Kafka's default, so a forgotten JWKS URL or a deleted handler selects it.
 func (o Options) checkUnsecured() error {
 	const remedy = "nothing would verify tokens, so any client could claim any user. Set " + jwksURL +
-		", or restore " + handlerKey + ". For unsigned tokens, "
+		", or name a validator in " + handlerKey + ". For unsigned tokens, "
+	hasOwnOption := false
 	for _, option := range slices.Sorted(maps.Keys(o.Module)) {
 		isUnsecured := strings.HasPrefix(option, "unsecuredLogin") || strings.HasPrefix(option, "unsecuredValidator")
 		if !isUnsecured && option != "debug" { // any JAAS module takes that
 			return fmt.Errorf("the JAAS option %.100s belongs to a handler that is not set: %sremove the option", option, remedy)
 		}
+		hasOwnOption = hasOwnOption || isUnsecured
 	}
 	if o.Settings.String(handlerKey) == unsecuredHandler {
 		return nil
 	}
 	if name := o.signOfProvider(); name != "" {
 		return fmt.Errorf("%s is set, but %sset the handler to %s", name, remedy, unsecuredHandler)
+	}
+	if !hasOwnOption {
+		return fmt.Errorf("%sset the handler to %s", remedy, unsecuredHandler)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 func TestAnUnsignedTokenKeepsTheFractionOfItsExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v, err := NewUnsecuredValidator(Options{Settings: config.ClientView(nil), Log: slog.New(slog.DiscardHandler)})
+		v, err := NewUnsecuredValidator(Options{Settings: config.ClientView(map[string]string{handlerKey: unsecuredHandler}), Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func TestLeftoversNeverAdmitUnsignedTokens(t *testing.T) {
 		settings, options, environment pairs
 		refusal                        string
 	}{
-		"nothing":           {},
+		"nothing":           {refusal: "nothing would verify tokens"},
 		"unsecured options": {options: pairs{"unsecuredLoginStringClaim_sub": "a", "unsecuredValidatorRequiredScope": "b"}},
 		"deliberate":        {settings: pairs{handler: unsecured, issuer: "of another listener"}},
 		"debug":             {options: pairs{"unsecuredLoginStringClaim_sub": "a", "debug": "false"}},

@@ -105,7 +105,10 @@ func TestTickets(t *testing.T) {
 }
 
 func TestSubjectsStayApart(t *testing.T) {
-	start := must(NewServer(Options{Mechanism: "OAUTHBEARER", Settings: config.ClientView(nil), Log: slog.New(slog.DiscardHandler)}))
+	unsigned := config.ClientView(map[string]string{
+		"sasl.server.callback.handler.class": kafkaSecurity + "oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler",
+	})
+	start := must(NewServer(Options{Mechanism: "OAUTHBEARER", Settings: unsigned, Log: slog.New(slog.DiscardHandler)}))
 	for subject, want := range map[string]string{`admin\u00a0`: "admin\u00a0", ` admin`: " admin", `a\ud800`: "", `\t`: ""} {
 		claims := base64.RawURLEncoding.EncodeToString([]byte(`{"exp":9999999999,"sub":"` + subject + `"}`))
 		_, id, _ := start()([]byte("n,,\x01auth=Bearer eyJhbGciOiJub25lIn0." + claims + ".\x01\x01"))
