@@ -74,7 +74,7 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 			done(err)
 			return
 		}
-		b.coordinators.FlushAbort(partition, done)
+		partition.FlushAbort(b.requestTimeout, done)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/kerr"
 	. "github.com/ottla-io/ottla/test/simtest"
@@ -148,11 +149,28 @@ func playPowerCutStories(t *testing.T, brokers int, replicas int16) {
 
 func TestAbortSurvivesAPowerCut(t *testing.T) { playPowerCutStories(t, 1, 1) }
 
-// Only the leaders have fsynced, so each election must prefer the longest log.
 func TestAbortSurvivesAPowerCutOfAllReplicas(t *testing.T) {
 	thorough.Only(t)
 	for replicas := range int16(3) {
 		t.Run(fmt.Sprint(replicas+1, " replicas"), func(t *testing.T) { playPowerCutStories(t, 3, replicas+1) })
+	}
+}
+
+// The followers' fsyncs must do, because the leader also loses its log.
+func TestAbortSurvivesWithoutItsLeader(t *testing.T) {
+	topics := map[string]string{
+		"marker": WorkloadTopic, "marker of offsets": group.OffsetsTopic, "start": txn.StateTopic, "fencing of an idle producer": txn.StateTopic,
+	}
+	for _, c := range powerCutStories {
+		if topics[c.name] == "" {
+			continue
+		}
+		t.Run(c.name, func(t *testing.T) {
+			playStory(t, 3, 3, 2, func(s *story, p *storyProducer) {
+				s.losesLeaderOf = topics[c.name]
+				c.play(s, p)
+			})
+		})
 	}
 }
 

@@ -32,6 +32,8 @@ const (
 type story struct {
 	*Actor
 	version int // of the transaction protocol
+	// losesLeaderOf, if set, is a topic whose logs the leader of the story's partition loses in a power cut.
+	losesLeaderOf string
 }
 
 func playStory(t *testing.T, brokers int, replicas int16, version int, play func(*story, *storyProducer)) {
@@ -119,8 +121,22 @@ func (s *story) hold(job string) (release func()) {
 
 // cutPower takes all that is not on disk from all nodes, and starts them again.
 func (s *story) cutPower() {
+	var leader *Member
+	if s.losesLeaderOf == WorkloadTopic {
+		leader = s.Leader(WorkloadTopic, 0)()
+	} else if s.losesLeaderOf != "" {
+		leader = s.CoordinatorOf(s.losesLeaderOf, storyID)()
+	}
+	if leader != nil {
+		s.PauseFor(100 * time.Millisecond) // nobody waits for a follower's fsync
+	}
 	for _, m := range s.Members {
 		m.Machine.CrashLosingUnsynced()
+		for _, name := range m.Machine.Disk().Files() {
+			if m == leader && strings.Contains(name, "/"+s.losesLeaderOf+"-") {
+				s.must(m.Machine.Disk().RemoveFile(name))
+			}
+		}
 	}
 	for _, m := range s.Members {
 		s.Restart(m)

@@ -4,15 +4,11 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // This file has the fsyncs that transactions need whatever flush.messages says.
 
-// FlushTo blocks until the records below end are durable in this replica. It may have a whole segment to
-// write, so its duration does not count as a stall of the disk. It blocks no append.
-func (p *Partition) FlushTo(end int64) error { return p.flushTo(end, Log.Flush) }
-
+// flushTo blocks until the records below end are durable in this replica. It blocks no append.
 func (p *Partition) flushTo(end int64, flush func(Log) error) error {
 	log := p.Log()
 	switch {
@@ -32,10 +28,4 @@ func (p *Partition) flushTo(end int64, flush func(Log) error) error {
 		return fmt.Errorf("the log of %s was closed or truncated before its fsync: %w", p.Name(), kerr.NotLeaderOrFollower)
 	}
 	return nil
-}
-
-// DirectoryID returns the id of the log directory that holds the replica, or zero if none does.
-func (p *Partition) DirectoryID() uuid.UUID {
-	id, _ := p.m.logs.DirectoryOf(TopicPartition{Topic: p.Topic, Partition: p.Index})
-	return id
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/budget"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/mover"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
@@ -65,6 +66,8 @@ type Config struct {
 	Conditions *condition.Set
 	// OnSetAside, if set, is called after a follower has set records aside. It may block.
 	OnSetAside func()
+	// AbortRestsOn, if set, reports whether a batch has a record that the transaction coordinator fsyncs.
+	AbortRestsOn func(topic string, batch record.Batch) bool
 	// Balancer may be nil.
 	Balancer Balancer
 	// Tier is nil unless tiered storage is enabled.
@@ -154,6 +157,7 @@ type Manager struct {
 
 	// The state of the extensions.
 	recopies        recopies
+	abortFlushes    abortFlushes
 	salvage         atomic.Pointer[Salvage]
 	mirroring       mirroring
 	streamBudgets   *flow.Budgets

@@ -75,7 +75,6 @@ type Host struct {
 	topicsVersion atomic.Int64 // see TopicsVersion
 	peers         peers
 	producerIDs   producerIDs
-	abortFlushes  abortFlushes
 }
 
 // Bind connects the Host to a broker, and creates the transaction coordinator, the share

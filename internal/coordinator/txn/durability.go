@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/record"
 )
 
 // This file says which records of the coordinator must be on its disk before anybody acts on them, so that
@@ -28,6 +29,26 @@ func (s *shard) durableEndFor(t transaction, isChanged bool, result error) int64
 		return s.rt.WrittenEnd()
 	}
 	return 0
+}
+
+// AbortRestsOn reports whether a batch of any topic has a record of the kinds that durableEndFor waits for, so that
+// followers can fsync it too. What it cannot read counts as such a record.
+func AbortRestsOn(topic string, batch record.Batch) bool {
+	if topic != StateTopic {
+		return false
+	}
+	var r record.Record
+	records := batch.Iter(nil)
+	for records.Next(&r) {
+		if r.Value == nil {
+			continue
+		}
+		t, err := decodeTransaction(r.Value)
+		if err != nil || t.status == ongoing || t.status == prepareAbort || t.status == empty {
+			return true
+		}
+	}
+	return records.Err() != nil
 }
 
 // whenSafe calls done when all records are committed, and those below durableEnd are on this broker's disk.
