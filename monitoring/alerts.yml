@@ -375,6 +375,22 @@ groups:
           summary: "{{ $labels.instance }} leads tiered partitions whose remote segments __remote_log_metadata has lost."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotemetadatamissing
 
+      - alert: OttlaRemoteSegmentMissing
+        expr: ottla_conditions{kind="remote_segment_missing"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The remote store of {{ $labels.instance }} lacks segments that were uploaded."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotesegmentmissing
+
+      - alert: OttlaStrayRemoteSegments
+        expr: ottla_conditions{kind="stray_remote_segments"} > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found remote segments of a topic that does not exist."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlastrayremotesegments
+
       - alert: OttlaRemoteStoreFailing
         expr: ottla_conditions{kind="remote_store_failing"} > 0
         for: 5m

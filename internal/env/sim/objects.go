@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Bucket is a world's only object store. A test may read and change its fields between events.
+// Bucket is a world's object store. A test may read and change its fields between events.
 type Bucket struct {
 	Objects map[string][]byte
 	// Latency is the maximum delay of a request, and separately of its response.
@@ -25,6 +25,8 @@ type Bucket struct {
 	FailureRate float64
 	// Outage, if set, is the error of every request.
 	Outage error
+	// Instead gives some machines, by their names, another bucket, as a missing mount does. It applies when they open the store.
+	Instead map[string]*Bucket
 
 	rand *Rand
 }
@@ -32,15 +34,20 @@ type Bucket struct {
 // Bucket returns the world's object store.
 func (w *World) Bucket() *Bucket {
 	if w.bucket == nil {
-		w.bucket = &Bucket{Objects: map[string][]byte{}, Latency: 5 * time.Millisecond, rand: newRand(w.seed, "bucket")}
+		w.bucket = w.NewBucket("bucket")
 	}
 	return w.bucket
+}
+
+// NewBucket returns an empty bucket for Bucket.Instead.
+func (w *World) NewBucket(name string) *Bucket {
+	return &Bucket{Objects: map[string][]byte{}, Latency: 5 * time.Millisecond, rand: newRand(w.seed, name)}
 }
 
 // OpenObjectStore connects to the world's bucket. If the options name a directory, it refuses the keys that Linux
 // would refuse as paths. It ignores all other options.
 func (n *Node) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
-	return bucketClient{n: n, b: n.w.Bucket(), isDirectory: o.Dir != ""}, nil
+	return bucketClient{n: n, b: cmp.Or(n.w.Bucket().Instead[n.Name()], n.w.Bucket()), isDirectory: o.Dir != ""}, nil
 }
 
 type bucketClient struct {
