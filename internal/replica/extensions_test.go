@@ -13,7 +13,7 @@ import (
 func TestTheProtocolCallsExtensionsOnlyAtTheirPoints(t *testing.T) {
 	const (
 		steps      = "apply roles log_owner append fetch_partition follower isr isr_check high_watermark wake"
-		extensions = "balancer busy_disk compaction_* damage full_follower handover healing mirror* missed_deletion recopy set_aside slow_follower stream*"
+		extensions = "abort_flush balancer busy_disk compaction_* damage full_follower handover healing mirror* missed_deletion recopy set_aside slow_follower stream*"
 	)
 	declaredIn := map[string]string{"ext": "extensions.go"}
 	inspect(t, extensions, func(file string, n ast.Node) {
