@@ -284,3 +284,15 @@ func TestAConsumerDoesNotSkipRecordsForADeletedOffset(t *testing.T) {
 	expectResult(t, "ottla topics --list --topic ^(?!_).*"+at, 1, "no lookahead")
 	expectResult(t, "ottla console-consumer --exit-at-end --include ^(?!_).*"+at, 1, "no lookahead")
 }
+
+func TestAToolGoesToTheClusterThatItsFileNames(t *testing.T) {
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Controllers(1), ottlatest.Topic("staged", 1))
+	brokers := settingsFile(t, "bootstrap.servers="+c.BootstrapServers())
+	controllers := settingsFile(t, "bootstrap.controllers="+c.Controllers()[0].Addr())
+	expectResult(t, "ottla topics --list --command-config "+brokers, 0, `^staged\n$`)
+	expectResult(t, "ottla console-consumer --topic staged --exit-at-end --command-config "+brokers, 0, `^Processed`)
+	expectResult(t, "ottla cluster list-endpoints --command-config "+controllers, 0, `\n101 .*controller`)
+	expectResult(t, "ottla topics --delete --topic staged --command-config "+controllers, 1, `name only the controllers`)
+	t.Setenv(admin.ConfigVariable, brokers)
+	expectResult(t, "ottla topics --delete --topic staged", 0, `^Using `+c.BootstrapServers()+` from OTTLA_COMMAND_CONFIG\.\n$`)
+}

@@ -102,7 +102,7 @@ Start a broker in an empty directory, then talk to it:
 
 Each tool takes the flags of Kafka's tool of the same name and prints the same results. Called through a
 link named like Kafka's script (kafka-topics.sh), ottla acts as that tool. Tools work against any Kafka cluster;
-without --bootstrap-server they talk to $OTTLA_BOOTSTRAP_SERVER, or else to localhost:9092.`,
+without --bootstrap-server they talk to $OTTLA_BOOTSTRAP_SERVER, else to the address in --command-config, else to localhost:9092.`,
 		Version:       command.VersionText(),
 		SilenceErrors: true,
 		SilenceUsage:  true,

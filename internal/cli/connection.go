@@ -29,8 +29,10 @@ func prepareConnection(s *command.Streams, cmd *cobra.Command) {
 		if err := admin.ChooseCluster(s, cmd); err != nil {
 			return err
 		}
-		if admin.IsFromVariable(cmd, "bootstrap-server") && !onlyReads(cmd) {
-			fmt.Fprintf(s.Err, "Using %s from %s.\n", command.Printable(command.Text(cmd, "bootstrap-server")), admin.BootstrapVariable)
+		for _, flag := range []string{"bootstrap-server", "bootstrap-controller"} {
+			if variable := admin.VariableOf(cmd, flag); variable != "" && !onlyReads(cmd) {
+				fmt.Fprintf(s.Err, "Using %s from %s.\n", command.Printable(command.Text(cmd, flag)), variable)
+			}
 		}
 		return run(cmd, args)
 	}
@@ -43,7 +45,7 @@ func nameVariable(cmd *cobra.Command, name, variable string) {
 		return
 	}
 	if before, after, hasDefault := strings.Cut(flag.Usage, "(default "); hasDefault {
-		flag.Usage = before + "(default $" + variable + ", or " + after
+		flag.Usage = before + "(default $" + variable + ", that of --command-config, or " + after
 	} else {
 		flag.Usage += " (default $" + variable + ")"
 	}

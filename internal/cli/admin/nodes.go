@@ -52,10 +52,6 @@ func DialWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, file 
 	if controllers != "" {
 		return a.ToActiveController(ctx)
 	}
-	if err := a.checkNamed(ctx, cmd); err != nil {
-		a.Close()
-		return nil, err
-	}
 	return a, nil
 }
 

@@ -23,7 +23,15 @@ const fromVariableKey = "from-variable"
 
 // IsFromVariable reports whether a variable has set a flag.
 func IsFromVariable(cmd *cobra.Command, flag string) bool {
-	return cmd.Flags().Lookup(flag).Annotations[fromVariableKey] != nil
+	return VariableOf(cmd, flag) != ""
+}
+
+// VariableOf returns the name of the variable that has set a flag, or "".
+func VariableOf(cmd *cobra.Command, flag string) string {
+	if f := cmd.Flags().Lookup(flag); f != nil {
+		return strings.Join(f.Annotations[fromVariableKey], "")
+	}
+	return ""
 }
 
 // TakesVariable reports whether a variable may set a command's --bootstrap-server or --command-config. It may not
@@ -41,7 +49,7 @@ func TakesVariable(cmd *cobra.Command, flag string) bool {
 }
 
 // ChooseCluster sets the connection flags that the command line lacks, and warns if a login goes to an address that its
-// settings do not name. The address wins, as with Kafka's tools.
+// settings do not name. The address is the flag's, else the variable's, else that of the settings, else DefaultBootstrap.
 func ChooseCluster(s *command.Streams, cmd *cobra.Command) error {
 	if cmd.Flag("bootstrap-server") == nil || isOffline(cmd) {
 		return nil
@@ -50,7 +58,7 @@ func ChooseCluster(s *command.Streams, cmd *cobra.Command) error {
 		return nil
 	}
 	if !s.AsKafka {
-		if err := applyVariables(s, cmd); err != nil {
+		if err := completeAddress(s, cmd); err != nil {
 			return err
 		}
 	}
@@ -64,10 +72,44 @@ func ChooseCluster(s *command.Streams, cmd *cobra.Command) error {
 	}
 	addresses, _ := ParseBootstrap(address) // the tool reports the error
 	WarnIfElsewhere(s.Err, props, addresses)
-	if own := OwnAddresses(props); own != "" && !isGiven && !s.AsKafka && !hasLogin(props) && !IsAmong(address, own) {
-		fmt.Fprintf(s.Err, "Warning: the client's settings are for %s, but without --bootstrap-server the tool goes to %s.\n", command.Printable(own), address)
-	}
 	return nil
+}
+
+// completeAddress sets the flags from the variables, and then from the client settings.
+func completeAddress(s *command.Streams, cmd *cobra.Command) error {
+	for _, flag := range command.GivenOf(cmd, "bootstrap-server", "bootstrap-controller") {
+		if command.Text(cmd, flag) == "" { // as from a shell variable that is not set
+			return command.Usagef("--%s is empty; give host:port, or leave the flag out", flag)
+		}
+	}
+	if err := applyVariables(s, cmd); err != nil {
+		return err
+	}
+	return applySettings(cmd)
+}
+
+// applySettings sends a command line without an address to the cluster that its client settings name.
+func applySettings(cmd *cobra.Command) error {
+	props, _ := flagSettings(cmd)
+	if _, isGiven := chosenAddress(cmd, props); isGiven {
+		return nil
+	}
+	flag, address := "bootstrap-server", strings.Trim(props["bootstrap.servers"], ", \t")
+	if address == "" {
+		flag = "bootstrap-controller"
+		address = strings.Trim(props["bootstrap.controllers"], ", \t")
+	}
+	switch {
+	case address == "":
+		return nil
+	case cmd.Flag(flag) == nil:
+		return fmt.Errorf("the client's settings name only the controllers %s, and %s needs a broker; add --bootstrap-server",
+			command.Printable(address), cmd.CommandPath())
+	case IsFromVariable(cmd, "command-config"):
+		setFromVariable(cmd, flag, address, ConfigVariable)
+		return nil
+	}
+	return cmd.Flags().Set(flag, address)
 }
 
 // applyVariables never combines a variable with a part of the command line that is for another cluster.
@@ -84,14 +126,14 @@ func applyVariables(s *command.Streams, cmd *cobra.Command) error {
 		return fmt.Errorf("the client's settings are for %s, but %s is %s; choose the cluster with --bootstrap-server",
 			command.Printable(own), BootstrapVariable, command.Printable(address))
 	case !isGiven:
-		setFromVariable(cmd, "bootstrap-server", address)
+		setFromVariable(cmd, "bootstrap-server", address, BootstrapVariable)
 	case file != "" && !IsAmong(typed, address):
 		fmt.Fprintf(s.Err, "%s is not used, because the command names another address than %s; give --command-config if it needs a login.\n",
 			ConfigVariable, BootstrapVariable)
 		return nil
 	}
 	if file != "" {
-		setFromVariable(cmd, "command-config", file)
+		setFromVariable(cmd, "command-config", file, ConfigVariable)
 	}
 	return nil
 }
@@ -122,9 +164,9 @@ func ReadFlagFile(cmd *cobra.Command, flag string) (map[string]string, error) {
 	return props, nil
 }
 
-func setFromVariable(cmd *cobra.Command, flag, value string) {
+func setFromVariable(cmd *cobra.Command, flag, value, variable string) {
 	_ = cmd.Flags().Set(flag, value) // a string flag takes any value
-	_ = cmd.Flags().SetAnnotation(flag, fromVariableKey, []string{value})
+	_ = cmd.Flags().SetAnnotation(flag, fromVariableKey, []string{variable})
 }
 
 // clientFileFlag returns the given flag that names a file of client settings, under any of its names.
