@@ -19,7 +19,7 @@ import (
 )
 
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
-// 0 for success, 1 for everything else, as Kafka's tools do.
+// 0 if the whole job is done, and else 1; unfinished has the exception.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return execute(signalContext, args, stdin, stdout, stderr)
 }
@@ -110,12 +110,20 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 	root.SetArgs(rest)
 	ctx, stop := newContext(toolOf(cmd))
 	defer stop()
+	output := command.NewOutput(stdout)
+	if !runsNodes(cmd) { // a node inspects its log stream, and outlives that stream's failure
+		s.Out = output
+		root.SetOut(output)
+	}
 	cmd, err = root.ExecuteContextC(ctx)
 	if s.HelpError != nil {
 		return command.Report(s, cmd, s.HelpError)
 	}
 	if s.Helped && s.AsKafka && command.DialectOf(cmd) == command.JoptSimple {
 		return 1
+	}
+	if err == nil {
+		err = unfinished(s, cmd, output)
 	}
 	return command.Report(s, cmd, err)
 }

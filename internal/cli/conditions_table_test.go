@@ -195,7 +195,7 @@ var conditions = []condition{
 	{name: "ten times the size", scale: 10},
 	{name: "a silent first address", always: true, arrange: (*world).addSilentAddress, wait: time.Second},
 	{name: "a dead broker", always: true, arrange: (*world).killBroker, wait: 3 * time.Second, except: map[string]string{
-		"consumer-groups --describe --all-groups$":   `(?s)(\ng\d+ +solo +0 +0 +- +- .*? t0 +0 +0 +5 +5 .*?){$GROUPS}solo-0: no leader.*exit 0`,
+		"consumer-groups --describe --all-groups$":   `(?s)(\ng\d+ +solo +0 +0 +- +- .*? t0 +0 +0 +5 +5 .*?){$GROUPS}solo-0: no leader.*exit 1`,
 		"consumer-groups --reset-offsets --group g0": `(?s)r0 +t0 +0 +5.*group g0: partition solo-0: no leader`,
 		"health": `(?s)Unhealthy.*solo-0.*exit 1`,
 		"reassign-partitions --execute --additional --throttle": `(?s)Successfully started.*broker 3 is down.*exit 0`,
@@ -215,7 +215,7 @@ var conditions = []condition{
 		"topics --describe":                       `(?s)Topic: t0\tTopicId.*Topic: t2\tTopicId.*TopicAuthorizationException: topic t1: .*exit 1`,
 		"topics --delete":                         `(?s)topic old1: .*Deleted topic old0, old2\..*TopicAuthorizationException.*exit 1`,
 		"configs --describe --entity-type topics": `(?s)topic t2 are.*TopicAuthorizationException: .*topic t1: .*exit 1`,
-		`consumer-groups --reset-offsets \$RESET`: `(?s)r0 +t0 +2 +0\nr2 +t0 +0 +1.*GroupAuthorizationException: group r1: .*exit 0`,
+		`consumer-groups --reset-offsets \$RESET`: `(?s)r0 +t0 +2 +0\nr2 +t0 +0 +1.*GroupAuthorizationException: group r1: .*exit 1`,
 		"consumer-groups --delete --group":        `(?s)'d1' could not be deleted due to: \S*GroupAuthorizationException.*successfully: 'd0'd2'`,
 		"reassign-partitions --generate":          `(?s)Proposed.*"moved".*TopicAuthorizationException: topic hidden: `,
 		"reassign-partitions --(verify|cancel)":   `(?s)TopicAuthorizationException: topic t1: .*Changed the throttle of topic t0, t2`,

@@ -202,13 +202,13 @@ func TestABrokerThatIsSlowOnceGetsAnotherAttempt(t *testing.T) {
 	})
 }
 
-func TestAListWithoutAnOfflineCoordinatorOnlyWarns(t *testing.T) {
+func TestAListWithoutAnOfflineCoordinatorIsIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, condition{}, true)
 		w.write("one.json", `{"partitions":[{"topic":"__consumer_offsets","partition":0,"replicas":[3]},{"topic":"__transaction_state","partition":0,"replicas":[3]}]}`)
 		w.expect(t.Context(), "reassign-partitions --execute --wait --reassignment-json-file $DIR/one.json", `exit 0`)
 		w.killBroker()
-		const warning = `Warning: the list is incomplete: partition __\w+-0: no leader.*\nexit 0`
+		const warning = `Warning: the list is incomplete: partition __\w+-0: no leader.*\nexit 1`
 		w.expect(t.Context(), "consumer-groups --list", `^(\w+\n)+`+warning)
 		for _, args := range []string{"groups --list", "share-groups --list", "transactions list", "configs --describe --entity-type groups"} {
 			w.expect(t.Context(), args, warning)

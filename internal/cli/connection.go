@@ -53,8 +53,8 @@ func nameVariable(cmd *cobra.Command, name, variable string) {
 
 // readers are the commands and subcommands that never change a cluster.
 var readers = []string{
-	"health", "explain", "metadata-shell", "get-offsets", "broker-api-versions", "compare-replicas", "describe", "describe-producers",
-	"list", "list-endpoints", "cluster-id", "api-versions", "find-hanging", "safe-to-stop", "verify", "check", "version-mapping", "feature-dependencies",
+	"health", "explain", "metadata-shell", "get-offsets", "broker-api-versions", "compare-replicas", "dump-log", "describe", "describe-producers",
+	"info", "random-uuid", "list", "list-endpoints", "cluster-id", "api-versions", "find-hanging", "safe-to-stop", "verify", "check", "version-mapping", "feature-dependencies",
 }
 
 // onlyReads is false for whatever it does not know.
@@ -64,6 +64,8 @@ func onlyReads(cmd *cobra.Command) bool {
 		return true
 	case cmd.Name() == "console-consumer":
 		return !command.Given(cmd, "group")
+	case command.Given(cmd, "reset-offsets"):
+		return !command.Given(cmd, "execute")
 	}
-	return len(command.GivenOf(cmd, "list", "describe", "generate", "dry-run", "version")) > 0
+	return len(command.GivenOf(cmd, "list", "describe", "generate", "dry-run", "validate-regex", "version")) > 0
 }

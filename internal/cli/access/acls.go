@@ -374,6 +374,8 @@ func (t *acls) remove(ctx context.Context) error {
 		}
 		if t.confirmed(question) {
 			confirmed.add(r, wanted.of[r]...)
+		} else {
+			t.LeaveOut("the ACLs of "+r.String()+" stay", errors.New("the removal was not confirmed; answer y, or add --force"))
 		}
 	}
 	return t.change(ctx, confirmed, t.delete).Report(t.Client, "Removed the ACLs of", "resource")

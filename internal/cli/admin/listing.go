@@ -38,12 +38,13 @@ type onlyOffline struct{ error }
 func (o onlyOffline) Unwrap() error { return o.error }
 
 // ExcuseOffline turns an error of List into a warning if the list lacks only partitions without a leader, except with
-// --json. Kafka's tools do not notice such a gap, so scripts expect exit code 0, and only the list on standard output.
+// --json. Kafka's tools do not notice such a gap, so scripts expect only the list on standard output.
 func (a *Client) ExcuseOffline(err error) error {
 	if a.JSON != nil || !errors.As(err, new(onlyOffline)) {
 		return err
 	}
 	a.tell("Warning: " + err.Error())
+	a.MarkIncomplete()
 	return nil
 }
 

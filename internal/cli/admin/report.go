@@ -39,6 +39,14 @@ func (a *Client) Warn(what string, err error) {
 	}
 }
 
+// LeaveOut is Warn for a part that the user has asked for, so the run counts as incomplete.
+func (a *Client) LeaveOut(what string, err error) {
+	if err != nil {
+		a.Warn(what, err)
+		a.MarkIncomplete()
+	}
+}
+
 func itemName[K comparable](key K) string { return command.Printable(fmt.Sprint(key)) }
 
 // Failures returns an error that names every failed item, with one line for each cause. It is nil if none failed.

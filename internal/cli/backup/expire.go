@@ -63,7 +63,7 @@ func (s *session) expire() error {
 // isInteractive does not use command.IsTerminal, which is also true for the /dev/null of a cron job.
 func (s *session) isInteractive() bool {
 	in, isInFile := s.In.(*os.File)
-	out, isOutFile := s.Out.(*os.File)
+	out, isOutFile := command.FileOf(s.Out)
 	return isInFile && isOutFile && term.IsTerminal(int(in.Fd())) && term.IsTerminal(int(out.Fd()))
 }
 

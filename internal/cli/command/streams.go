@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 )
@@ -24,11 +25,20 @@ type Streams struct {
 	// Helped says that help was asked for, and shown unless it was for a subcommand that is not there.
 	Helped    bool
 	HelpError error // about that subcommand
+
+	isIncomplete atomic.Bool
 }
+
+// MarkIncomplete records that the tool has reported a part of its job as not done, and goes on. The run then exits
+// with 1 even if the tool returns no error, unless it only reads and has the name of Kafka's script.
+func (s *Streams) MarkIncomplete() { s.isIncomplete.Store(true) }
+
+// IsIncomplete reports whether MarkIncomplete was called.
+func (s *Streams) IsIncomplete() bool { return s.isIncomplete.Load() }
 
 // AreJoined reports whether standard output and standard error go to the same terminal, pipe or file.
 func (s *Streams) AreJoined() bool {
-	out, isOutFile := s.Out.(*os.File)
+	out, isOutFile := FileOf(s.Out)
 	errs, isErrFile := s.Err.(*os.File)
 	if !isOutFile || !isErrFile {
 		return false
@@ -119,7 +129,7 @@ func reportUsage(s *Streams, cmd *cobra.Command, mistake usageError) {
 
 // IsTerminal says whether a stream is a character device.
 func IsTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
+	f, ok := FileOf(stream)
 	if !ok {
 		return false
 	}

@@ -107,7 +107,7 @@ func (t *configs) unlisted(ctx context.Context, kind, name string, listingError 
 			if t.JSON != nil {
 				return []entity{{name: name, err: hidden}}, nil
 			}
-			t.Warn("left out", hidden)
+			t.LeaveOut("left out", hidden)
 			return nil, nil
 		}
 	}
@@ -310,6 +310,7 @@ func (t *configs) describeCredentials(ctx context.Context) error {
 		}
 		if err := admin.AnswerError(u.ErrorCode, u.ErrorMessage); err != nil {
 			fmt.Fprintf(t.Out, "Error retrieving SCRAM credential configs for user-principal '%s': %v\n", u.User, err)
+			t.MarkIncomplete()
 			continue
 		}
 		var credentials []string

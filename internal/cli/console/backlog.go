@@ -24,7 +24,9 @@ func newBacklog(maxBytes int64) *backlog {
 	return &backlog{records: make(chan *kgo.Record, maxRecords), maxBytes: maxBytes, released: make(chan struct{}, 1)}
 }
 
-// fill reads records until the input or ctx ends.
+var errInputLeft = errors.New("interrupted before the end of the input; the remaining lines were not sent")
+
+// fill reads records until the input or ctx ends. In the second case, it fails as soon as there is more input.
 func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 	for ctx.Err() == nil {
 		if b.bytes.Load() > b.maxBytes {
@@ -36,7 +38,7 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 		}
 		r, err := reader.next()
 		if errors.Is(err, io.EOF) {
-			break
+			return nil
 		}
 		if err != nil {
 			return err
@@ -46,7 +48,11 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 		select {
 		case b.records <- r:
 		case <-ctx.Done():
+			return errInputLeft
 		}
+	}
+	if reader.hasMore() {
+		return errInputLeft
 	}
 	return nil
 }

@@ -71,19 +71,19 @@ func (j *consumeJob) consume(ctx context.Context, s *command.Streams, opts []kgo
 	}
 	defer client.CloseAllowingRebalance()
 	err = j.printAll(ctx, s, client)
-	if err := j.settings.Commit(ctx, client); err != nil {
-		fmt.Fprintln(s.Err, err)
-	}
-	return err
+	return errors.Join(err, j.settings.Commit(ctx, client))
 }
 
-// stopped reports an error after which Kafka's tool exits with 0. It fails with --exit-at-end, whose exit code says
-// that the output is complete.
+// stopped reports an error after which Kafka's tool exits with 0. A closed pipe is a usual end, except with
+// --exit-at-end, whose exit code says under either name that the output is complete.
 func (j *consumeJob) stopped(s *command.Streams, cause error) error {
 	if j.exitsAtEnd {
 		return fmt.Errorf("the consumer stopped: %w", cause)
 	}
 	fmt.Fprintf(s.Err, "the consumer stopped: %v\n", cause)
+	if !command.IsClosedPipe(cause) {
+		s.MarkIncomplete()
+	}
 	return nil
 }
 
@@ -103,8 +103,8 @@ func (j *consumeJob) printAll(ctx context.Context, s *command.Streams, client *k
 			return j.stopped(s, err)
 		}
 		done, err := j.printRecords(s, out, fetches.Records())
-		if out.Flush() != nil {
-			return j.stopped(s, errors.New("standard output is closed or cannot be written"))
+		if err := out.Flush(); err != nil {
+			return j.stopped(s, fmt.Errorf("standard output is closed or cannot be written: %w", err))
 		}
 		client.MarkCommitRecords(done...)
 		if err != nil || j.count == j.maxMessages {
@@ -180,6 +180,9 @@ func (j *consumeJob) checkErrors(s *command.Streams, fetches kgo.Fetches) error 
 		}
 		if final(fe.Err) || errors.Is(fe.Err, admin.ErrNoOffset) {
 			return produceError(fe.Err)
+		}
+		if errors.Is(fe.Err, kgo.ErrMaxDecompress) { // that partition is not read any further
+			s.MarkIncomplete()
 		}
 		if !errors.Is(fe.Err, admin.ErrFetchAgain) {
 			j.tell(s, fmt.Sprintf("%s-%d: %v", fe.Topic, fe.Partition, produceError(j.settings.ExplainTooLarge(fe.Err))))

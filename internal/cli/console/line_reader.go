@@ -107,6 +107,12 @@ func (r *lineReader) next() (*kgo.Record, error) {
 	return rec, nil
 }
 
+// hasMore waits for the next byte of the input, and reports whether there is one.
+func (r *lineReader) hasMore() bool {
+	_, err := r.in.Peek(1)
+	return err == nil
+}
+
 // cut splits rest at a separator. Without one it is an error, unless errors are ignored.
 func (r *lineReader) cut(line, rest, sep, name string) (before, after string, ok bool, err error) {
 	before, after, ok = strings.Cut(rest, sep)

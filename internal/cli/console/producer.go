@@ -27,7 +27,7 @@ func NewConsoleProducer(s *command.Streams) *cobra.Command {
 		Short: "Write lines of text to a topic",
 		Long: `Read lines from standard input and write each of them to a topic as one record, as
 kafka-console-producer.sh does. At a terminal, type lines after the prompt and end with ctrl-D.
-If records are lost, the last line on standard error has their count; the exit code is 1 only with --sync.`,
+If records are lost, the last line on standard error has their count; the exit code is then 1.`,
 		Example: `  echo hello | ottla console-producer --topic greetings
   ottla console-producer --topic prices --reader-property parse.key=true --reader-property key.separator=: < prices.txt`,
 		Annotations: command.ReadAs(command.JoptSimple),
@@ -169,6 +169,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	err = produceLines(ctx, sender, reader, command.Given(cmd, "sync"))
 	if sender.lost > 0 {
 		fmt.Fprintf(s.Err, "%d of %d records were not acknowledged\n", sender.lost, sender.total)
+		s.MarkIncomplete()
 	}
 	return err
 }
@@ -254,11 +255,22 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 			input.release(chunk)
 		}
 	}
-	if !sync {
-		sender.send(input.drain())
+	var unread error
+	select {
+	case unread = <-readErr:
+	case <-time.After(inputPatience):
 	}
-	return nil
+	rest := input.drain()
+	if sync && len(rest) > 0 {
+		return errInputLeft
+	}
+	sender.send(rest)
+	return unread
 }
+
+// inputPatience is how long the tool waits after a signal to see whether more input is ready. A terminal or an idle
+// pipe has none, and a signal is its usual end.
+const inputPatience = 100 * time.Millisecond
 
 // fillChunk adds the records that arrive within linger.ms. Once they fill a batch, it waits only
 // briefly for more.

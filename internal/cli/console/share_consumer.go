@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -56,6 +57,7 @@ type shareJob struct {
 	ack kgo.AckStatus
 
 	decompressor *admin.ShareDecompressor
+	ackFailure   atomic.Pointer[error] // the first one
 }
 
 func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
@@ -115,7 +117,7 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
 		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, j.settings.Long("max.poll.records")))), kgo.ShareMaxRecordsStrict())
 	}
-	opts = append(opts, kgo.WithDecompressor(j.decompressor), kgo.WithHooks(j.decompressor))
+	opts = append(opts, kgo.WithDecompressor(j.decompressor), kgo.WithHooks(j.decompressor), kgo.ShareAckCallback(j.noteAcks))
 	reach, err := j.settings.Reach(cmd.Context(), s)
 	if err != nil {
 		return err
@@ -125,7 +127,13 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 		return err
 	}
 	err = j.consume(cmd.Context(), s, client)
+	if command.IsClosedPipe(err) {
+		err = j.stopped(s, err)
+	}
 	client.Close() // sends the last acknowledgements
+	if refusal := j.ackFailure.Load(); refusal != nil {
+		err = errors.Join(err, fmt.Errorf("some records were not acknowledged, so the group may get them again: %w", *refusal))
+	}
 	if err == nil {
 		j.warnOfSkipped(s)
 	}
@@ -157,6 +165,12 @@ func (j *shareJob) consume(ctx context.Context, s *command.Streams, client *kgo.
 	return failure
 }
 
+func (j *shareJob) noteAcks(_ *kgo.Client, results kgo.ShareAckResults) {
+	if err := results.Error(); err != nil {
+		j.ackFailure.CompareAndSwap(nil, &err)
+	}
+}
+
 // unreadable is unreadableBatch with the cause that the decompressor has kept from franz-go.
 func (j *shareJob) unreadable(fetches kgo.Fetches) error {
 	for _, fe := range fetches.Errors() {
@@ -172,6 +186,7 @@ func (j *shareJob) unreadable(fetches kgo.Fetches) error {
 func (j *shareJob) warnOfSkipped(s *command.Streams) {
 	if cause := j.decompressor.Err(); cause != nil {
 		j.tell(s, fmt.Sprintf("Warning: cannot read a batch of topic %s, and the group may have skipped it: %v", j.topic, cause))
+		s.MarkIncomplete()
 	}
 }
 

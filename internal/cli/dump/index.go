@@ -223,6 +223,7 @@ func (d *dump) producerSnapshot(name string) error {
 			return err
 		}
 		fmt.Fprintf(d.err, "%s: %s\n", name, problem)
+		d.isIncomplete = true
 		return nil
 	}
 	for ; len(entries) > 0; entries = entries[producerEntrySize:] {

@@ -79,6 +79,8 @@ type dump struct {
 	timeDisorder    complaints
 	timeNotFound    complaints
 	gaps            complaints
+
+	isIncomplete bool // a file, or a part of one, was not shown
 }
 
 // complaints collects lines about files, in the order in which they came up.
@@ -160,6 +162,10 @@ func runDumpLog(ctx context.Context, s *command.Streams, cmd *cobra.Command, mor
 		return err
 	}
 	d.complain()
+	mismatches := slices.Concat(d.indexMismatches.files, d.timeMismatches.files, d.timeDisorder.files, d.timeNotFound.files)
+	if d.isIncomplete || (d.verifyOnly && len(mismatches) > 0) {
+		s.MarkIncomplete()
+	}
 	return nil
 }
 
@@ -191,6 +197,7 @@ func (d *dump) file(name string) error {
 		return err
 	}
 	fmt.Fprintf(d.err, "Ignoring unknown file %s\n", name)
+	d.isIncomplete = true
 	return nil
 }
 
@@ -271,6 +278,7 @@ func (d *dump) batches(r *BatchReader) error {
 		last, err = d.records(r.name, batch, &dec, last)
 		if errors.Is(err, record.ErrTooLarge) {
 			fmt.Fprintf(d.out, "| The rest of this batch is not shown: %v\n", record.ErrTooLarge)
+			d.isIncomplete = true
 			last = batch.LastOffset()
 		} else if err != nil {
 			return fmt.Errorf("%s, batch at offset %d: %w", r.name, batch.BaseOffset(), err)
@@ -278,6 +286,7 @@ func (d *dump) batches(r *BatchReader) error {
 	}
 	if trailing := r.end - r.pos; trailing > 0 && d.maxBytes == math.MaxInt32 {
 		fmt.Fprintf(d.out, "Found %d invalid bytes at the end of %s\n", trailing, filepath.Base(r.name))
+		d.isIncomplete = true
 	}
 	return nil
 }

@@ -193,7 +193,7 @@ func describeGroups(ctx context.Context, t *groupTool) error {
 			}
 		}
 	}
-	t.Warn("the lag is unknown", partitionFailures(views))
+	t.LeaveOut("the lag is unknown", partitionFailures(views))
 	return err
 }
 

@@ -166,6 +166,7 @@ func (t *groupTool) explainLag(ctx context.Context, v groupView) error {
 	}
 	if unknown != nil {
 		fmt.Fprintf(t.Out, "The lag is unknown for %v\nLag of the other partitions: %d.\n", unknown, total)
+		t.MarkIncomplete()
 	} else {
 		fmt.Fprintf(t.Out, "Total lag: %d.\n", total)
 	}

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -68,6 +69,7 @@ func consumerGroups(s *command.Streams, cmd *cobra.Command) error {
 		text := command.Text(cmd, "validate-regex")
 		if _, err := regexp.Compile(text); err != nil {
 			fmt.Fprintf(s.Out, "The regular expression `%s` is invalid: %v.\n", text, err)
+			s.MarkIncomplete()
 		} else {
 			fmt.Fprintf(s.Out, "The regular expression `%s` is valid.\n", text)
 		}
@@ -91,8 +93,8 @@ func consumerGroups(s *command.Streams, cmd *cobra.Command) error {
 		if err == nil || command.IsUsage(err) || s.JSON != nil {
 			return err
 		}
-		// Kafka's tool says so, and ends as if nothing had been.
-		groupError(s, "Executing consumer group command failed due to "+admin.WithClass(err))
+		t.markUnlessAbsent(err)
+		printError(s, "Executing consumer group command failed due to "+admin.WithClass(err))
 		if !s.AreJoined() { // whoever redirects standard output must still see it
 			fmt.Fprintln(s.Err, err)
 		}
@@ -100,8 +102,30 @@ func consumerGroups(s *command.Streams, cmd *cobra.Command) error {
 	})
 }
 
-// groupError says what went wrong where the tool goes on.
-func groupError(s *command.Streams, text string) { fmt.Fprintf(s.Out, "\nError: %s\n", text) }
+// printError prints an error to standard output, as Kafka's tools do.
+func printError(s *command.Streams, text string) { fmt.Fprintf(s.Out, "\nError: %s\n", text) }
+
+// groupError reports a part of the job that is not done, where the tool goes on.
+func groupError(s *command.Streams, text string) {
+	printError(s, text)
+	s.MarkIncomplete()
+}
+
+// markUnlessAbsent marks the run as incomplete after an error, unless it was to delete something that does not exist.
+func (t *groupTool) markUnlessAbsent(err error) {
+	deletes := len(command.GivenOf(t.cmd, "delete", "delete-offsets")) > 0
+	if err != nil && !(deletes && isOnlyAbsent(err)) {
+		t.MarkIncomplete()
+	}
+}
+
+// isOnlyAbsent reports whether each cause of an error is a group, a topic or a partition that does not exist.
+func isOnlyAbsent(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return !slices.ContainsFunc(joined.Unwrap(), func(cause error) bool { return !isOnlyAbsent(cause) })
+	}
+	return isNotFound(err) || errors.Is(err, kerr.UnknownTopicOrPartition)
+}
 
 func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
 	has := func(name string) bool { return command.Given(cmd, name) }
@@ -245,12 +269,14 @@ func deleteGroups(ctx context.Context, t *groupTool) error {
 	if err != nil && len(ids) == 0 {
 		return err
 	}
-	done, failed := sortDeletions(t.delete(ctx, ids))
+	results := t.delete(ctx, ids)
+	t.markUnlessAbsent(results.Failures("group"))
+	done, failed := sortDeletions(results)
 	if len(failed) == 0 {
 		fmt.Fprintf(t.Out, "Deletion of requested consumer groups ('%s') was successful.\n", strings.Join(done, ", "))
 		return err
 	}
-	groupError(t.Streams, "Deletion of some consumer groups failed:")
+	printError(t.Streams, "Deletion of some consumer groups failed:")
 	fmt.Fprintln(t.Out, strings.Join(failed, "\n"))
 	if len(done) > 0 {
 		fmt.Fprintf(t.Out, "\nThese consumer groups were deleted successfully: '%s', '\n", strings.Join(done, "'"))

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -120,11 +121,12 @@ func deleteOffsets(ctx context.Context, t *groupTool) error {
 	_, err := admin.One(ctx, t.Coordinators(admin.Groups), id, func(n admin.Node) (admin.Done, error) {
 		return admin.Done{}, deleteOffsetsAt(ctx, n, id, partitions, results)
 	})
+	t.markUnlessAbsent(errors.Join(err, results.Failures("partition")))
 	switch {
 	case err != nil:
-		groupError(t.Streams, err.Error())
+		printError(t.Streams, err.Error())
 	case results.Failures("partition") != nil:
-		groupError(t.Streams, "Encountered some partition-level error, see the follow-up details:")
+		printError(t.Streams, "Encountered some partition-level error, see the follow-up details:")
 	default:
 		fmt.Fprintf(t.Out, "Request succeeded for deleting offsets from group %s.\n", id)
 	}

@@ -51,8 +51,8 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 	case err != nil && len(rows) == 0:
 	case command.Given(t.cmd, "export"):
 		writePlan(out, rows, t.namesOneGroup())
-		t.Warn("the export is incomplete", err)
-		if t.kind == "" && ctx.Err() == nil { // that tool would print the error among the rows, and exit with 0
+		t.LeaveOut("the export is incomplete", err)
+		if t.kind == "" && ctx.Err() == nil { // that tool would print the error among the rows
 			return nil
 		}
 	case t.kind == streamsKind:
@@ -83,7 +83,7 @@ func (t *groupTool) planReset(ctx context.Context, views []groupView) (plan map[
 		plan, err = t.readPlan()
 		for _, id := range healthyIDs(views) {
 			if err == nil && plan[id] == nil {
-				groupError(t.Streams, "No reset plan for group "+id+" found")
+				t.reportUnplanned(id)
 			}
 		}
 		return plan, err
@@ -116,6 +116,14 @@ func (t *groupTool) planReset(ctx context.Context, views []groupView) (plan map[
 	return plan, nil
 }
 
+// reportUnplanned names a group that --from-file lacks. That is a failure only if --group has named it.
+func (t *groupTool) reportUnplanned(id string) {
+	printError(t.Streams, "No reset plan for group "+id+" found")
+	if command.Given(t.cmd, "group") {
+		t.MarkIncomplete()
+	}
+}
+
 func (t *groupTool) planGroup(v groupView, partitions []storage.TopicPartition, number int64) (targets, error) {
 	to := targets{}
 	for _, tp := range partitions {
@@ -129,6 +137,7 @@ func (t *groupTool) planGroup(v groupView, partitions []storage.TopicPartition, 
 			return nil, fmt.Errorf("partition %s: %w", tp, current.err)
 		case !hasOffset && t.kind == streamsKind:
 			fmt.Fprintf(t.Out, "\nError: One or more topics are not part of the group '%s'.", v.id)
+			t.MarkIncomplete()
 			return nil, nil
 		case command.Given(t.cmd, "to-offset"):
 			to[tp] = number

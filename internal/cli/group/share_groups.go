@@ -75,7 +75,7 @@ func fetchShareOffsets(ctx context.Context, n admin.Node, ids []string, out admi
 
 func describeShareGroups(ctx context.Context, t *groupTool) error {
 	views, err := t.description(ctx)
-	defer t.Warn("the lag is unknown", partitionFailures(views))
+	defer t.LeaveOut("the lag is unknown", partitionFailures(views))
 	for _, v := range views {
 		if v.err != nil {
 			continue
@@ -163,7 +163,9 @@ func deleteShareOffsets(ctx context.Context, t *groupTool) error {
 	}
 	var rows [][]string
 	for _, topic := range resp.Topics {
-		rows = append(rows, []string{topic.Topic, statusText(admin.AnswerError(topic.ErrorCode, topic.ErrorMessage))})
+		err := admin.AnswerError(topic.ErrorCode, topic.ErrorMessage)
+		t.markUnlessAbsent(err)
+		rows = append(rows, []string{topic.Topic, statusText(err)})
 	}
 	printColumns(t, table([]column{{-15, "TOPIC"}, {0, "STATUS"}}, rows))
 	return nil

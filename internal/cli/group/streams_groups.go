@@ -114,7 +114,7 @@ func describeStreamsGroups(ctx context.Context, t *groupTool) error {
 			continue
 		}
 		if command.Given(t.cmd, "state") && len(v.members) == 0 {
-			groupError(t.Streams, fmt.Sprintf("Streams group '%s' has no active members.", v.id))
+			printError(t.Streams, fmt.Sprintf("Streams group '%s' has no active members.", v.id))
 		}
 		switch c := v.coordinator; {
 		case command.Given(t.cmd, "state"):

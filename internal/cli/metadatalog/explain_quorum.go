@@ -46,7 +46,7 @@ func explainQuorum(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 		l, err := from.history(ctx, s, func(l *explain.Ledger) bool { return len(l.Elections) == 0 })
 		if err != nil {
 			fmt.Fprintf(s.Err, "Warning: the elections are left out, because the metadata log cannot be read: %v\n", err)
-			return nil
+			return command.Exit(1)
 		}
 		printElections(s, l)
 	}

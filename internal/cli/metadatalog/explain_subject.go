@@ -160,7 +160,7 @@ func (e *evidence) explainRecords(ctx context.Context, s *command.Streams, tp st
 		text = blocking + "\n"
 	}
 	kept, err := keptRecords(ctx, client, tp)
-	client.Warn("retention and compaction are left out", err)
+	client.LeaveOut("retention and compaction are left out", err)
 	if len(kept) > 0 {
 		text += "What keeps its records:\n  - " + strings.Join(kept, "\n  - ") + "\n"
 	}

@@ -57,8 +57,8 @@ func metadataShell(ctx context.Context, s *command.Streams, cmd *cobra.Command, 
 	}
 	sh := &shell{root: imageTree(l.End), dir: "/", out: s.Out}
 	if len(args) > 0 {
-		if !sh.run(args) && !s.AsKafka { // Kafka's shell finds nothing wrong with that
-			return command.Exit(1)
+		if !sh.run(args) {
+			s.MarkIncomplete()
 		}
 		return nil
 	}
@@ -78,7 +78,7 @@ func metadataShell(ctx context.Context, s *command.Streams, cmd *cobra.Command, 
 			return line, err
 		}
 	}
-	return sh.converse(next)
+	return sh.converse(s, next)
 }
 
 // lines reads what is typed where nobody edits it.
@@ -97,8 +97,8 @@ func (sh *shell) lines(s *command.Streams) func() (string, error) {
 	}
 }
 
-// converse runs one line after the other.
-func (sh *shell) converse(next func() (string, error)) error {
+// converse runs one line after the other. A line that fails counts for the exit code of a script, but not at a terminal.
+func (sh *shell) converse(s *command.Streams, next func() (string, error)) error {
 	for {
 		line, err := next()
 		if errors.Is(err, io.EOF) || errors.Is(err, liner.ErrPromptAborted) {
@@ -115,7 +115,9 @@ func (sh *shell) converse(next func() (string, error)) error {
 		if len(words) == 1 && words[0] == "exit" {
 			return nil
 		}
-		sh.run(words)
+		if !sh.run(words) && !command.IsTerminal(s.In) {
+			s.MarkIncomplete()
+		}
 	}
 }
 

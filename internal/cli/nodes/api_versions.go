@@ -71,12 +71,13 @@ func printVersions(ctx context.Context, seed *admin.Client, nodes []kmsg.Describ
 	return err
 }
 
-// reportOn lists a node's versions, or says why it cannot be asked. That is no failure of the tool,
-// which often serves as the health check of the bootstrap broker alone.
+// reportOn lists a node's versions, or says why it cannot be asked. Under Kafka's script name that is no
+// failure, because the tool often serves as the health check of the bootstrap broker alone.
 func reportOn(ctx context.Context, seed *admin.Client, n kmsg.DescribeClusterResponseBroker) string {
 	node := fmt.Sprintf("%s:%d (id: %d rack: %s isFenced: %t)", n.Host, n.Port, n.NodeID, java.OrNull(n.Rack), n.IsFenced)
 	keys, err := apiVersionsOf(ctx, seed, admin.AddressOf(n))
 	if err != nil {
+		seed.MarkIncomplete()
 		return fmt.Sprintf("%s -> ERROR: %s\n", node, strings.TrimPrefix(err.Error(), admin.AddressOf(n)+": "))
 	}
 	return fmt.Sprintf("%s -> (\n\t%s\n)\n", node, strings.Join(apiVersionLines(keys), ",\n\t"))

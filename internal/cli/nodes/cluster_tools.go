@@ -96,7 +96,7 @@ func unregisterBroker(ctx context.Context, c *clusterRun) error {
 	answer, err := c.Ask(ctx, "unregisterBroker", req)
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		fmt.Fprintln(c.Out, "The target cluster does not support the broker unregistration API.")
-		return nil
+		return command.Exit(1)
 	}
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func unregisterController(ctx context.Context, c *clusterRun) error {
 	err := ForgetController(ctx, c.Client, id)
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		fmt.Fprintln(c.Out, "The target cluster does not support the controller unregistration API.")
-		return nil
+		return command.Exit(1)
 	}
 	if err == nil {
 		fmt.Fprintf(c.Out, "Controller %d is no longer registered.\n", id)

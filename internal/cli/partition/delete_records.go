@@ -65,6 +65,7 @@ func deleteRecords(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 	for _, tp := range admin.SortedPartitions(results) {
 		if lowWatermark, err := results.Get(tp); err != nil {
 			fmt.Fprintf(s.Out, "partition: %s\terror: %s\n", tp, admin.WithClass(err))
+			s.MarkIncomplete()
 		} else {
 			fmt.Fprintf(s.Out, "partition: %s\tlow_watermark: %d\n", tp, lowWatermark)
 		}

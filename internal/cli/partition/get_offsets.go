@@ -117,6 +117,7 @@ func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) e
 		offset, err := offsets.Get(tp)
 		if err != nil {
 			fmt.Fprintf(s.Err, "skipped partition %s: %v\n", tp, err)
+			s.MarkIncomplete()
 		} else if offset >= 0 {
 			fmt.Fprintf(s.Out, "%s:%d:%d\n", tp.Topic, tp.Partition, offset)
 		}

@@ -282,7 +282,7 @@ func sameFor(brokers []int32, values configValues) map[string]configValues {
 }
 
 // set changes the throttles of topics or brokers. It only warns of a broker that is down: that takes no change, and
-// moving its replicas away must stay possible.
+// moving its replicas away must stay possible. But a throttle that stays behind makes the run incomplete.
 func (t *reassignment) set(ctx context.Context, kind kmsg.ConfigResourceType, values map[string]configValues) error {
 	changes := map[string][]admin.ConfigChange{}
 	for name := range values {
@@ -299,6 +299,9 @@ func (t *reassignment) set(ctx context.Context, kind kmsg.ConfigResourceType, va
 		if errors.Is(results[name].Err, admin.ErrNodeDown) {
 			fmt.Fprintf(t.Err, "Warning: broker %s is down, so its throttle stays as it is. If it returns, run --verify again.\n", name)
 			delete(results, name)
+			if isRemoval := changes[name][0].Value == nil; isRemoval {
+				t.MarkIncomplete()
+			}
 		}
 	}
 	return results.Report(t.Client, "Changed the throttle of", strings.ToLower(kind.String()))

@@ -63,6 +63,9 @@ func (t *reassignment) printProgress(ctx context.Context, p *plan, current map[s
 		default:
 			fmt.Fprintf(t.Out, "There is no active reassignment of partition %s, but replica set is %s rather than %s.\n",
 				tp, admin.JoinIDs(now[tp]), admin.JoinIDs(p.replicas[tp]))
+			if !t.AsKafka { // this part of --verify only reads
+				t.MarkIncomplete()
+			}
 		}
 	}
 	return err

@@ -79,7 +79,7 @@ func runConsumer(streams *command.Streams, cmd *cobra.Command) error {
 	}
 	defer client.Close()
 	c.printHeader()
-	if err := c.consume(cmd.Context(), client); err != nil {
+	if err := c.consume(cmd.Context(), streams, client); err != nil {
 		return err
 	}
 	metrics.print(streams.Out, "consumer-metrics", s)
@@ -123,7 +123,7 @@ func (c *consumerRun) options() []kgo.Opt {
 	return append(opts, kgo.ConsumeTopics(command.Text(c.cmd, "topic")))
 }
 
-func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
+func (c *consumerRun) consume(ctx context.Context, streams *command.Streams, client *kgo.Client) error {
 	total, timeout := c.flag("num-records")+c.flag("messages"), duration.Millis(c.flag("timeout"))
 	interval := duration.Millis(c.flag("reporting-interval"))
 	now := progress{at: c.began}
@@ -153,6 +153,9 @@ func (c *consumerRun) consume(ctx context.Context, client *kgo.Client) error {
 			c.printLine(c.date(now.at)+", 0", reported, now)
 			reported = now
 		}
+	}
+	if now.records < total {
+		streams.MarkIncomplete()
 	}
 	if now.records < total && ctx.Err() == nil {
 		fmt.Fprintf(c.out, "WARNING: Exiting before consuming the expected number of records: timeout (%d ms) exceeded. "+

@@ -280,7 +280,7 @@ func (t *topics) reassignments(ctx context.Context) (_ map[storage.TopicPartitio
 	defer cancel()
 	moving, err := t.Reassignments(ctx)
 	if !errors.Is(err, kerr.UnsupportedVersion) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Warn("running reassignments are not shown, and leaders and ISRs may be outdated", err)
+		t.LeaveOut("running reassignments are not shown, and leaders and ISRs may be outdated", err)
 	}
 	return moving, err == nil
 }

@@ -409,7 +409,7 @@ func (t *topics) existing(ctx context.Context) ([]string, error) {
 	if len(names) == 0 && !command.Given(t.cmd, "if-exists") {
 		return nil, cmp.Or(hidden, fmt.Errorf("Topic '%s' does not exist", t.flag("topic")))
 	}
-	t.Warn("left out", hidden)
+	t.LeaveOut("left out", hidden)
 	return names, nil
 }
 
