@@ -90,6 +90,11 @@ func (n *Node) deriveDirs() []error {
 	if n.MetadataLogDir = n.String("metadata.log.dir"); n.MetadataLogDir == "" {
 		n.MetadataLogDir = n.LogDirs[0]
 	}
+	for _, key := range []string{"log.dirs", "log.dir", "metadata.log.dir"} {
+		if err := n.checkLiteralPaths(key); err != nil {
+			return []error{err}
+		}
+	}
 	seen := map[string]bool{}
 	for _, dir := range n.LogDirs {
 		abs := AbsoluteDir(dir)
