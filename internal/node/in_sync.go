@@ -27,6 +27,8 @@ type catchUp struct {
 
 	mu   sync.Mutex
 	done bool
+	// hasGivenUp is set once no replica has made progress for ottla.insync.timeout.ms.
+	hasGivenUp bool
 	// targets has each leader's log end offset when it was first asked. Membership of the ISR is not enough: below
 	// min.insync.replicas, a follower joins at a high watermark that stands still while acks=1 writes go on.
 	targets map[followed]int64
@@ -58,7 +60,12 @@ type lag struct{ target, toTarget, toHighWatermark int64 }
 // reached their targets. The wait ends for good then, or when no replica has made progress for
 // ottla.insync.timeout.ms. A later ISR shrink therefore never takes a serving broker out of a load
 // balancer. It can block for probeWait, so no core may call it.
-func (n *Node) NotInSync() error {
+func (n *Node) NotInSync() error { return n.awaitReplicas(true /* mayGiveUp */) }
+
+// NotCaughtUp is NotInSync without the timeout: it fails until all replicas have caught up.
+func (n *Node) NotCaughtUp() error { return n.awaitReplicas(false /* mayGiveUp */) }
+
+func (n *Node) awaitReplicas(mayGiveUp bool) error {
 	if err := n.NotReady(); err != nil {
 		return err
 	}
@@ -69,20 +76,20 @@ func (n *Node) NotInSync() error {
 		return nil
 	}
 	deadline := n.env.Monotonic() + probeWait
-	shouldWait, err := n.probeReplicas()
+	shouldWait, err := n.probeReplicas(mayGiveUp)
 	for shouldWait && err != nil && n.env.Monotonic() < deadline {
 		time.Sleep(probeStep)
-		_, err = n.probeReplicas()
+		_, err = n.probeReplicas(mayGiveUp)
 	}
 	return err
 }
 
 // probeReplicas fails while the wait for the replicas goes on. shouldWait is set if a leader's response is due.
-func (n *Node) probeReplicas() (shouldWait bool, err error) {
+func (n *Node) probeReplicas(mayGiveUp bool) (shouldWait bool, err error) {
 	c := &n.catchUp
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.done {
+	if c.done || (c.hasGivenUp && mayGiveUp) {
 		return false, nil
 	}
 	now := n.env.Monotonic()
@@ -98,12 +105,14 @@ func (n *Node) probeReplicas() (shouldWait bool, err error) {
 	}
 	if len(lagging) > 0 {
 		timeoutMs := n.cfg.Long("ottla.insync.timeout.ms")
-		if (now - c.lastProgress).Milliseconds() < timeoutMs {
+		if !mayGiveUp || (now-c.lastProgress).Milliseconds() < timeoutMs {
 			shouldWait = len(c.asking) > 0 && timeoutMs > probeWait.Milliseconds()
 			return shouldWait, fmt.Errorf("%d replicas are not in sync yet: %v", len(lagging), logattr.List(lagging))
 		}
 		n.env.Logger().Warn("Stopped waiting for replicas that do not catch up; run ottla explain partition on them",
 			"count", len(lagging), "partitions", logattr.List(lagging))
+		c.hasGivenUp = true
+		return false, nil
 	}
 	c.done = true
 	c.lowestLag = nil

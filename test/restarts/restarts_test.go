@@ -193,4 +193,11 @@ func TestInSyncGivesUpWithoutProgress(t *testing.T) {
 	shop.Check(t, probe(t, c.Nodes[1], "/insyncz", "orders-0"))
 	await(t, c.Nodes[1], "/insyncz", "ready")
 	expect(t, 0, "topics --describe --under-replicated-partitions"+at, "", "orders")
+
+	// The command does not give up, because its caller would go on to stop the next broker.
+	ready := "ready --in-sync --override ottla.http.listener=" + c.Nodes[1].HTTP() + " " + filepath.Join(c.Nodes[1].Dir, "server.properties")
+	expect(t, 1, ready, "", "orders-0")
+	shop.Check(t, probe(t, c.Nodes[1], "/insyncz", "ready"))
+	expect(t, 0, "configs --alter --broker 1 --delete-config leader.replication.throttled.rate"+at, "")
+	expect(t, 0, ready+" --wait 1m", "")
 }

@@ -51,7 +51,7 @@ func ready(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []s
 	wait, _ := cmd.Flags().GetDuration("wait")
 	url := "http://" + addr + monitor.ReadyPath
 	if command.Given(cmd, "in-sync") {
-		url = "http://" + addr + monitor.InSyncPath
+		url = "http://" + addr + monitor.InSyncPath + "?" + monitor.StrictParameter
 	}
 	for began := time.Now(); ; {
 		if err = askReady(ctx, url); err == nil {

@@ -39,6 +39,9 @@ type Monitor struct {
 	ended  chan struct{}
 }
 
+// StrictParameter makes InSyncPath fail also after the node has stopped waiting for a replica.
+const StrictParameter = "strict"
+
 // Open listens on host:port. Errors: the port is in use, or the address none of this machine.
 func Open(i *inspect.Inspector, addr string) (*Monitor, error) {
 	l, err := bind.Listen(addr)
@@ -66,7 +69,13 @@ func Handler(i *inspect.Inspector) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+HealthPath, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.Handle("GET "+ReadyPath, readinessHandler(n.NotReady))
-	mux.Handle("GET "+InSyncPath, readinessHandler(n.NotInSync))
+	mux.HandleFunc("GET "+InSyncPath, func(w http.ResponseWriter, r *http.Request) {
+		check := n.NotInSync
+		if r.URL.Query().Has(StrictParameter) {
+			check = n.NotCaughtUp
+		}
+		readinessHandler(check)(w, r)
+	})
 	mux.Handle("GET "+MetricsPath, metricsHandler(i))
 	if n.Config().Bool("ottla.http.pprof.enable") { // without cmdline: overrides may hold passwords
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
