@@ -145,12 +145,16 @@ func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
 		return command.Usage("--delete cannot be combined with --topic; use --delete-offsets to delete a topic's offsets")
 	case has("delete-offsets") && (!has("group") || !has("topic")):
 		return command.Usage("--delete-offsets needs --group and --topic")
+	case has("delete-offsets") && len(command.Texts(cmd, "group")) > 1:
+		return command.Usage("--delete-offsets takes one --group")
+	case has("group") && has("all-groups") && !has("describe"):
+		return command.RefuseTogether(cmd, "group", "all-groups")
 	case has("reset-offsets"):
 		if err := checkResetFlags(s, cmd, scoped); err != nil {
 			return err
 		}
 	}
-	return command.Exclude(cmd, [][]string{{"group", "list"}, {"topic", "list", "describe"}})
+	return command.Exclude(cmd, [][]string{{"group", "list"}, {"topic", "list", "describe", "all-topics"}, {"dry-run", "delete", "delete-offsets"}})
 }
 
 // groups are those that the flags name.

@@ -81,16 +81,17 @@ func (t *groupTool) inactive(views []groupView) (rest []groupView) {
 func (t *groupTool) planReset(ctx context.Context, views []groupView) (plan map[string]targets, err error) {
 	if command.Given(t.cmd, "from-file") {
 		plan, err = t.readPlan()
-		for _, id := range healthyIDs(views) {
-			if err == nil && plan[id] == nil {
-				t.reportUnplanned(id)
-			}
+		if err != nil {
+			return nil, err
 		}
-		return plan, err
+		return plan, t.checkPlanScope(ctx, views, plan)
 	}
 	var number int64
 	for _, flag := range command.GivenOf(t.cmd, "to-offset", "shift-by") {
 		number, err = command.Int64(t.cmd, flag)
+	}
+	if refusal := checkOffset(number); refusal != nil && command.Given(t.cmd, "to-offset") {
+		return nil, command.Usagef("--to-offset: %v", refusal)
 	}
 	var partitions []storage.TopicPartition
 	_, allTopics := topicFlags(t.kind)
@@ -114,14 +115,6 @@ func (t *groupTool) planReset(ctx context.Context, views []groupView) (plan map[
 		}
 	}
 	return plan, nil
-}
-
-// reportUnplanned names a group that --from-file lacks. That is a failure only if --group has named it.
-func (t *groupTool) reportUnplanned(id string) {
-	printError(t.Streams, "No reset plan for group "+id+" found")
-	if command.Given(t.cmd, "group") {
-		t.MarkIncomplete()
-	}
 }
 
 func (t *groupTool) planGroup(v groupView, partitions []storage.TopicPartition, number int64) (targets, error) {
@@ -181,7 +174,7 @@ func (t *groupTool) fitToLogs(ctx context.Context, views []groupView, plan map[s
 			case command.Given(t.cmd, "to-latest"), command.Given(t.cmd, "to-current"):
 				to[tp] = end.Value
 			case len(times) == 2:
-				to[tp] = max(start.Value, min(to[tp], end.Value))
+				to[tp] = t.intoLog(v.id, tp, to[tp], start.Value, end.Value)
 			case atTime.Value < 0:
 				fmt.Fprintf(t.Out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", tp.Partition, tp.Topic)
 				to[tp] = end.Value
@@ -195,6 +188,15 @@ func (t *groupTool) fitToLogs(ctx context.Context, views []groupView, plan map[s
 		}
 	}
 	return nil
+}
+
+// intoLog returns the nearest offset that a log has. If the user has written another one, standard error says so.
+func (t *groupTool) intoLog(id string, tp storage.TopicPartition, offset, start, end int64) int64 {
+	nearest := max(start, min(offset, end))
+	if nearest != offset && !command.Given(t.cmd, "shift-by") {
+		fmt.Fprintf(t.Err, "Warning: partition %s has the offsets %d to %d, so group %s gets %d instead of %d.\n", tp, start, end, id, nearest, offset)
+	}
+	return nearest
 }
 
 // executeReset stores the new offsets, and leaves in the plan those that are confirmed. It then deletes the

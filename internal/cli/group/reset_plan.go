@@ -3,9 +3,12 @@ package group
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -13,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -94,33 +98,130 @@ func keepQuotedCRLF(text []byte) []byte {
 	return bytes.Join(parts, []byte(`"`))
 }
 
-// parsePlan reads lines of GROUP,TOPIC,PARTITION,OFFSET. For a single group, GROUP may be left out.
+// parsePlan reads lines of GROUP,TOPIC,PARTITION,OFFSET. For a single group, GROUP may be left out. It skips what a
+// spreadsheet adds: a header, empty rows, and empty columns at the end.
 func parsePlan(text []byte, groups []string) (map[string]targets, error) {
-	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff")))
-	rows, err := csv.NewReader(bytes.NewReader(keepQuotedCRLF(text))).ReadAll()
+	text, err := config.DecodeText(text)
 	if err != nil {
 		return nil, err
 	}
-	plan := map[string]targets{}
-	for i, row := range rows {
-		if len(row) == 3 && len(groups) == 1 {
-			row = slices.Insert(row, 0, groups[0])
+	reader := csv.NewReader(bytes.NewReader(keepQuotedCRLF(text)))
+	reader.FieldsPerRecord = -1
+	plan, width := map[string]targets{}, 0
+	for {
+		row, err := reader.Read()
+		if errors.Is(err, io.EOF) {
+			return plan, nil
 		}
-		if len(row) != 4 {
-			return nil, fmt.Errorf("record %d is not GROUP,TOPIC,PARTITION,OFFSET", i+1)
+		if err != nil {
+			return nil, err
 		}
-		partition, badPartition := strconv.ParseInt(strings.TrimSpace(row[2]), 10, 32)
-		offset, badOffset := strconv.ParseInt(strings.TrimSpace(row[3]), 10, 64)
-		if err := cmp.Or(badPartition, badOffset); err != nil {
-			return nil, fmt.Errorf("record %d: %w", i+1, err)
+		for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" {
+			row = row[:len(row)-1]
 		}
-		if offset < 0 { // it would be raised to the log start offset, and the group would read everything again
-			return nil, fmt.Errorf("record %d has the negative offset %d; to go to the start or the end, use --to-earliest or --to-latest", i+1, offset)
+		if len(row) == 0 || planHeader.MatchString(strings.Join(row, ",")) {
+			continue
 		}
-		if plan[row[0]] == nil {
-			plan[row[0]] = targets{}
+		line, _ := reader.FieldPos(0)
+		width = cmp.Or(width, len(row))
+		if len(row) != width {
+			return nil, fmt.Errorf("line %d has %d fields, but the lines before it have %d", line, len(row), width)
 		}
-		plan[row[0]][storage.TopicPartition{Topic: strings.TrimSpace(row[1]), Partition: int32(partition)}] = offset
+		if err := addRow(plan, row, groups); err != nil {
+			return nil, fmt.Errorf("line %d: %w", line, err)
+		}
 	}
-	return plan, nil
+}
+
+// planHeader matches the titles of the columns, but only in their right order.
+var planHeader = regexp.MustCompile(`(?i)^([^,]*group[^,]*,)?[^,]*topic[^,]*,[^,]*partition[^,]*,[^,]*offset[^,]*$`)
+
+func addRow(plan map[string]targets, row, groups []string) error {
+	if len(row) == 3 && len(groups) == 1 {
+		row = slices.Insert(row, 0, groups[0])
+	}
+	if len(row) != 4 {
+		return fmt.Errorf("%.80q is not GROUP,TOPIC,PARTITION,OFFSET with commas between the fields; "+
+			"GROUP may be left out with a single --group", strings.Join(row, ","))
+	}
+	partition, err := strconv.ParseInt(strings.TrimSpace(row[2]), 10, 32)
+	if err != nil {
+		return fmt.Errorf("the partition %.40q is not a whole number; the columns are [GROUP,]TOPIC,PARTITION,OFFSET", row[2])
+	}
+	offset, err := strconv.ParseInt(strings.TrimSpace(row[3]), 10, 64)
+	if err != nil {
+		return fmt.Errorf("the offset %.40q is not a whole number; write only its digits", row[3])
+	}
+	if err := checkOffset(offset); err != nil {
+		return err
+	}
+	id, tp := row[0], storage.TopicPartition{Topic: strings.TrimSpace(row[1]), Partition: int32(partition)}
+	if earlier, isRepeated := plan[id][tp]; isRepeated && earlier != offset {
+		return fmt.Errorf("partition %s already has the offset %d; remove one of the two lines", tp, earlier)
+	}
+	if plan[id] == nil {
+		plan[id] = targets{}
+	}
+	plan[id][tp] = offset
+	return nil
+}
+
+// checkOffset refuses a negative offset. It would be raised to the log start offset, and the group would read
+// everything again, although -1 means the end in many other tools.
+func checkOffset(offset int64) error {
+	if offset < 0 {
+		return fmt.Errorf("the offset %d is negative; to go to the start or the end, use --to-earliest or --to-latest", offset)
+	}
+	return nil
+}
+
+// checkPlanScope compares the plan of --from-file with what the other flags select.
+func (t *groupTool) checkPlanScope(ctx context.Context, views []groupView, plan map[string]targets) error {
+	for _, id := range healthyIDs(views) {
+		if plan[id] == nil {
+			t.reportUnplanned(id)
+		}
+	}
+	var others []string
+	for _, id := range slices.Sorted(maps.Keys(plan)) {
+		if !slices.ContainsFunc(views, func(v groupView) bool { return v.id == id }) {
+			others = append(others, strconv.Quote(id))
+		}
+	}
+	if len(others) > 0 {
+		fmt.Fprintf(t.Err, "The file's offsets of group %s are not used; a reset needs a group without members, "+
+			"and --group for one that does not exist yet.\n", strings.Join(others, ", "))
+	}
+	if len(others) > 0 && command.Given(t.cmd, "all-groups") {
+		t.MarkIncomplete()
+	}
+	return t.checkPlanTopics(ctx, views, plan)
+}
+
+// checkPlanTopics refuses a file that would change other partitions than those of --topic.
+func (t *groupTool) checkPlanTopics(ctx context.Context, views []groupView, plan map[string]targets) error {
+	flag, _ := topicFlags(t.kind)
+	if !command.Given(t.cmd, flag) {
+		return nil
+	}
+	named, err := t.topicPartitions(ctx)
+	if err != nil {
+		return err
+	}
+	for _, id := range healthyIDs(views) {
+		for _, tp := range admin.SortedPartitions(plan[id]) {
+			if _, isNamed := slices.BinarySearchFunc(named, tp, storage.TopicPartition.Compare); !isNamed {
+				return command.Usagef("--from-file has partition %s, which --%s does not name; remove that line, or leave the flag out", tp, flag)
+			}
+		}
+	}
+	return nil
+}
+
+// reportUnplanned names a group that --from-file lacks. That is a failure only if --group has named it.
+func (t *groupTool) reportUnplanned(id string) {
+	printError(t.Streams, "No reset plan for group "+id+" found")
+	if command.Given(t.cmd, "group") {
+		t.MarkIncomplete()
+	}
 }

@@ -105,7 +105,7 @@ func (t *groupTool) checkTypedFlags(action string) error {
 	case resets && count(topic, allTopics, "from-file") == 0:
 		return command.Usagef("--reset-offsets needs --%s or --%s", allTopics, topic)
 	}
-	return command.Exclude(t.cmd, [][]string{{"group", "list"}, {topic, "list", "describe", "delete"}, {"dry-run", "delete", "delete-offsets"}})
+	return command.Exclude(t.cmd, [][]string{{"group", "list"}, {topic, "list", "describe", "delete", allTopics}, {"dry-run", "delete", "delete-offsets"}})
 }
 
 // isNotFound reports whether a group does not exist, or is of another type.
