@@ -32,3 +32,26 @@ func TestAGroupChangesOnlyAsTheFlagsSay(t *testing.T) {
 	}
 	expectResult(t, tool+" --describe --group g", 0, `g +t +0 +3 `)
 }
+
+func TestAChangeOfACLsNamesItsDoubts(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Setting("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		ottlatest.Setting("super.users", "User:ANONYMOUS"))
+	tool := "acls -b " + c.BootstrapServers()
+	add, remove := "ottla "+tool+" --add ", "ottla "+tool+" --remove --force "
+	expectResult(t, add+"--allow-principal User:a --operation Read --operation Write --topic shop.orders", 0, `\n$`)
+	expectResult(t, add+"--allow-principal User:a --operation Describe --topic shop. --resource-pattern-type prefixed", 0, `ALLOW\)\n\n$`)
+	awaitResult(t, tool+" --list", 0, `DESCRIBE`)
+
+	expectResult(t, remove+"--allow-principal User:a --topic shop.orders", 0, `no ACL was removed.*These ACLs remain.*operation=READ`)
+	expectResult(t, remove+"--allow-principal User:a --topic shop.prices", 0, `no ACL was removed.*DESCRIBE[^\n]*PREFIXED\)\n$`)
+	expectResult(t, remove+"--operation Write --topic shop.orders", 1, `needs --allow-principal`)
+	expectResult(t, remove+"--allow-host 10.0.0.1 --topic shop.orders", 1, `needs --allow-principal`)
+	expectResult(t, remove+"--allow-principal User:a --operation Write --topic shop.orders", 0, `^$`)
+
+	expectResult(t, add+"--allow-principal User:b --topic shop.*", 0, `can match no topic.*"shop\.".*prefixed`)
+	expectResult(t, add+"--allow-principal User:b --group shop-*", 0, `matches only itself.*prefixed`)
+	expectResult(t, add+"--deny-principal User:b --topic shop.*", 1, `can match no topic.*prefixed`)
+	expectResult(t, add+"--allow-principal User:b --deny-host 10.0.0.1 --topic t", 1, `needs --deny-principal`)
+	expectResult(t, add+"--deny-principal User:b --topic *", 0, `DENY\)\n\n$`)
+}

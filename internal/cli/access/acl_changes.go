@@ -86,6 +86,10 @@ func (t *acls) delete(ctx context.Context, e *aclEntries, resources []aclResourc
 	results := resp.(*kmsg.DeleteACLsResponse).Results
 	for i := range min(len(owners), len(results)) {
 		noteFirstError(out, owners[i], results[i].ErrorCode, results[i].ErrorMessage)
+		for _, m := range results[i].MatchingACLs {
+			noteFirstError(out, owners[i], m.ErrorCode, m.ErrorMessage)
+			t.removed.add(owners[i], m)
+		}
 	}
 	return nil
 }

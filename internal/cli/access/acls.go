@@ -111,6 +111,7 @@ type acls struct {
 	cmd     *cobra.Command
 	pattern int8
 	replies *bufio.Reader // of the user; one for all questions, as it reads ahead
+	removed removals
 }
 
 func runACLs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -171,6 +172,22 @@ func checkACLFlags(s *command.Streams, cmd *cobra.Command) error {
 	case has("consumer") && (!has("topic") || !has("group") || !has("producer") && (has("cluster") || has("transactional-id"))):
 		return command.Usage("--consumer needs --topic and --group, and takes --cluster or --transactional-id only " +
 			"together with --producer")
+	}
+	return checkPrincipalFlags(cmd)
+}
+
+// checkPrincipalFlags refuses a flag that narrows entries whose principal is missing. It would be ignored: --add would
+// allow every host, and --remove would take all entries of the resource.
+func checkPrincipalFlags(cmd *cobra.Command) error {
+	for _, side := range []string{"allow", "deny"} {
+		if command.Given(cmd, side+"-host") && !command.Given(cmd, side+"-principal") {
+			return command.Usagef("--%s-host needs --%s-principal", side, side)
+		}
+	}
+	narrowing := command.GivenOf(cmd, "operation", "producer", "consumer")
+	if command.Given(cmd, "remove") && len(narrowing) > 0 && len(command.GivenOf(cmd, "allow-principal", "deny-principal")) == 0 {
+		return command.Usagef("--remove with --%s needs --allow-principal or --deny-principal; "+
+			"without all of these, it removes every entry of the resource", narrowing[0])
 	}
 	return nil
 }
@@ -332,6 +349,9 @@ func (t *acls) add(ctx context.Context) error {
 			return command.Usage("--add needs --allow-principal or --deny-principal")
 		}
 	}
+	if err := t.checkNames(wanted); err != nil {
+		return err
+	}
 	existing, err := t.describe(ctx, wanted.resources)
 	if err != nil {
 		return err
@@ -378,7 +398,14 @@ func (t *acls) remove(ctx context.Context) error {
 			t.LeaveOut("the ACLs of "+r.String()+" stay", errors.New("the removal was not confirmed; answer y, or add --force"))
 		}
 	}
-	return t.change(ctx, confirmed, t.delete).Report(t.Client, "Removed the ACLs of", "resource")
+	before := t.covering(ctx, confirmed.resources)
+	results := t.change(ctx, confirmed, t.delete)
+	for _, r := range confirmed.resources {
+		if results[r].Err == nil {
+			t.reportRemaining(r, confirmed.of[r], before[r])
+		}
+	}
+	return results.Report(t.Client, "Removed the ACLs of", "resource")
 }
 
 // confirmed asks the user, unless --force answers.
@@ -440,7 +467,16 @@ var anyResource = aclResource{kind: int8(kmsg.ACLResourceTypeAny), pattern: int8
 
 // describe returns the entries that concern resources. With an error it still returns those of the others.
 func (t *acls) describe(ctx context.Context, resources []aclResource) (*aclEntries, error) {
-	results := admin.Singly(ctx, admin.ToAny[aclResource](t.Client, 1), resources, func(_ admin.Node, r aclResource) ([]kmsg.DescribeACLsResponseResource, error) {
+	results := t.describeEach(ctx, resources)
+	found := &aclEntries{}
+	for _, r := range resources {
+		found.addDescribed(results[r].Value)
+	}
+	return found, results.Err("resource")
+}
+
+func (t *acls) describeEach(ctx context.Context, resources []aclResource) admin.Results[aclResource, []kmsg.DescribeACLsResponseResource] {
+	return admin.Singly(ctx, admin.ToAny[aclResource](t.Client, 1), resources, func(_ admin.Node, r aclResource) ([]kmsg.DescribeACLsResponseResource, error) {
 		req := &kmsg.DescribeACLsRequest{
 			ResourceType: kmsg.ACLResourceType(r.kind), ResourcePatternType: kmsg.ACLResourcePatternType(r.pattern),
 			Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
@@ -454,14 +490,13 @@ func (t *acls) describe(ctx context.Context, resources []aclResource) (*aclEntri
 		}
 		return resp.Resources, admin.AnswerError(resp.ErrorCode, resp.ErrorMessage)
 	})
-	found := &aclEntries{}
-	for _, r := range resources {
-		for _, at := range results[r].Value {
-			for _, e := range at.ACLs {
-				found.add(aclResource{int8(at.ResourceType), at.ResourceName, int8(at.ResourcePatternType)},
-					aclEntry{e.Principal, e.Host, int8(e.Operation), int8(e.PermissionType)})
-			}
+}
+
+func (e *aclEntries) addDescribed(described []kmsg.DescribeACLsResponseResource) {
+	for _, at := range described {
+		for _, one := range at.ACLs {
+			e.add(aclResource{int8(at.ResourceType), at.ResourceName, int8(at.ResourcePatternType)},
+				aclEntry{one.Principal, one.Host, int8(one.Operation), int8(one.PermissionType)})
 		}
 	}
-	return found, results.Err("resource")
 }
