@@ -55,3 +55,17 @@ func TestAChangeOfACLsNamesItsDoubts(t *testing.T) {
 	expectResult(t, add+"--allow-principal User:b --deny-host 10.0.0.1 --topic t", 1, `needs --deny-principal`)
 	expectResult(t, add+"--deny-principal User:b --topic *", 0, `DENY\)\n\n$`)
 }
+
+func TestExplainAccessGivesTheBrokersVerdictOrNone(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.User("admin", "secret"), ottlatest.User("viewer", "secret"),
+		ottlatest.Allow("viewer", "Describe", ottlatest.OnCluster()), ottlatest.Allow("viewer", "Read", ottlatest.OnTopic("guarded")),
+		ottlatest.Setting("allow.everyone.if.no.acl.found", "true"))
+	explain := func(user, topic string) string {
+		return "ottla explain access User:a Read --topic " + topic + " -b " + c.BootstrapServers() + " --command-config " + loginFile(t, user, "secret")
+	}
+	expectResult(t, explain("admin", "open"), 0, `^User:a may Read.*allow.everyone.if.no.acl.found is true`)
+	expectResult(t, explain("viewer", "open"), 1, `^cannot tell`)
+	expectResult(t, explain("viewer", "guarded"), 0, `^User:a may not Read TOPIC "guarded", unless it is in super.users`)
+	expectResult(t, explain("viewer", "open")+" --config "+settingsFile(t, "super.users=User:a"), 0, `^User:a may Read`)
+}

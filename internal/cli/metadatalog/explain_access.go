@@ -1,6 +1,8 @@
 package metadatalog
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -51,11 +53,20 @@ func explainAccess(s *command.Streams, cmd *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	index, err := acl.NewIndex(settings["super.users"], config.ClientView(settings).Bool("allow.everyone.if.no.acl.found"))
+	client, err := admin.Dial(cmd.Context(), s, cmd)
 	if err != nil {
 		return err
 	}
-	bindings, err := coveringACLs(s, cmd, a)
+	defer client.Close()
+	bindings, err := coveringACLs(cmd.Context(), client, a)
+	if err != nil {
+		return err
+	}
+	rules := accessRules{superUsers: settings["super.users"], allowsAll: config.ClientView(settings).Bool(allowEveryoneKey)}
+	if len(settings) == 0 {
+		rules = askRules(cmd.Context(), client)
+	}
+	index, err := acl.NewIndex(rules.superUsers, rules.allowsAll)
 	if err != nil {
 		return err
 	}
@@ -63,16 +74,63 @@ func explainAccess(s *command.Streams, cmd *cobra.Command, args []string) error 
 		index.Add(b)
 	}
 	d := index.Decide(a)
-	printDecision(s.Out, a, d)
+	if len(bindings) == 0 && rules.unknown != nil {
+		return fmt.Errorf("cannot tell whether %s may: the resource has no ACL, so %s decides, which is unknown (%w); "+
+			"give --config with a broker's file", a.Principal, allowEveryoneKey, rules.unknown)
+	}
+	printDecision(s.Out, a, d, rules.hidesSuperUsers)
 	for _, b := range bindings {
 		if (b.Principal == a.Principal || b.Principal == "User:*") && (d.ACL == nil || *d.ACL != b) {
 			fmt.Fprintf(s.Out, "Also on this resource: %s\n", b)
 		}
 	}
-	if !d.Allowed && len(settings) == 0 {
-		fmt.Fprintln(s.Out, "Give --config to take super.users and allow.everyone.if.no.acl.found into account.")
+	if !d.Allowed && rules.hidesSuperUsers {
+		fmt.Fprintln(s.Out, "The brokers do not reveal super.users; give --config to take it into account.")
 	}
 	return nil
+}
+
+const allowEveryoneKey = "allow.everyone.if.no.acl.found"
+
+// accessRules are the settings that decide beside the ACLs.
+type accessRules struct {
+	superUsers      string
+	hidesSuperUsers bool
+	allowsAll       bool  // the value of allowEveryoneKey
+	unknown         error // why allowsAll is not known
+}
+
+// askRules reads the settings of all brokers. Kafka lists them only if its file has them, and then hides their values.
+func askRules(ctx context.Context, client *admin.Client) accessRules {
+	ids, err := client.BrokerIDs(ctx)
+	if err != nil {
+		return accessRules{hidesSuperUsers: true, unknown: err}
+	}
+	ctx, cancel := client.Within(ctx, client.ShortWait())
+	defer cancel()
+	query := admin.ConfigQuery{Type: kmsg.ConfigResourceTypeBroker, Keys: []string{allowEveryoneKey, "super.users"}}
+	described := client.DescribeConfigs(ctx, query, strings.Split(admin.JoinIDs(ids), ","))
+	rules := accessRules{unknown: described.Failures("broker")}
+	rules.hidesSuperUsers = rules.unknown != nil
+	allowing := 0
+	for _, broker := range described {
+		for _, c := range broker.Value {
+			switch {
+			case c.Source == kmsg.ConfigSourceDefaultConfig:
+			case c.Name != allowEveryoneKey:
+				rules.hidesSuperUsers = true
+			case c.Value == nil:
+				rules.unknown = errors.New("the brokers hide its value")
+			case strings.EqualFold(*c.Value, "true"):
+				allowing++
+			}
+		}
+	}
+	rules.allowsAll = allowing > 0
+	if rules.unknown == nil && allowing > 0 && allowing < len(ids) {
+		rules.unknown = errors.New("the brokers have different values")
+	}
+	return rules
 }
 
 func readAction(cmd *cobra.Command, args []string) (acl.Action, error) {
@@ -101,13 +159,8 @@ func readAction(cmd *cobra.Command, args []string) (acl.Action, error) {
 }
 
 // coveringACLs asks the cluster for the ACLs whose patterns match the action's resource.
-func coveringACLs(s *command.Streams, cmd *cobra.Command, a acl.Action) (bindings []acl.Binding, err error) {
-	client, err := admin.Dial(cmd.Context(), s, cmd)
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	answer, err := client.Ask(cmd.Context(), "describeAcls", &kmsg.DescribeACLsRequest{
+func coveringACLs(ctx context.Context, client *admin.Client, a acl.Action) (bindings []acl.Binding, err error) {
+	answer, err := client.Ask(ctx, "describeAcls", &kmsg.DescribeACLsRequest{
 		ResourceType: kmsg.ACLResourceType(a.ResourceType), ResourceName: &a.ResourceName, ResourcePatternType: kmsg.ACLResourcePatternTypeMatch,
 		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 	})
@@ -127,12 +180,14 @@ func coveringACLs(s *command.Streams, cmd *cobra.Command, a acl.Action) (binding
 	return bindings, admin.AnswerError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-func printDecision(out io.Writer, a acl.Action, d acl.Decision) {
-	verdict := "may not"
+func printDecision(out io.Writer, a acl.Action, d acl.Decision, hidesSuperUsers bool) {
+	verdict, doubt := "may not", ""
 	if d.Allowed {
 		verdict = "may"
+	} else if hidesSuperUsers {
+		doubt = ", unless it is in super.users"
 	}
-	fmt.Fprintf(out, "%s %s %s %s %q.\n", a.Principal, verdict, acl.OperationText(a.Operation), acl.ResourceText(a.ResourceType), a.ResourceName)
+	fmt.Fprintf(out, "%s %s %s %s %q%s.\n", a.Principal, verdict, acl.OperationText(a.Operation), acl.ResourceText(a.ResourceType), a.ResourceName, doubt)
 	switch d.Rule {
 	case acl.SuperUser:
 		fmt.Fprintln(out, "The principal is in super.users.")
