@@ -37,6 +37,8 @@ const noScript = -1
 var exitCases = []exitCase{
 	// Commands that change something fail under both names.
 	{1, 1, "console-producer --topic t0 <three-lines", `1 of 3 records were not acknowledged`},
+	{1, 1, "console-producer --topic t0 <huge-line", `a line of 6000000 bytes.*max.request.size.*1 of 2 records`},
+	{1, 1, "console-producer --topic t0 --reader-property parse.key=yes", `use true or false`},
 	{1, 1, "console-producer --topic hidden <three-lines", `3 of 3 records were not acknowledged`},
 	{1, 1, "producer-perf-test --topic hidden --num-records 1 --record-size 1 --throughput -1", `1 of 1 records were not`},
 	{1, 1, "delete-records --offset-json-file $DIR/cut.json", `compacted-0\terror.*t0-0\tlow_watermark`},
@@ -236,6 +238,7 @@ func partlyBrokenCluster(t *testing.T) map[string]string {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"three-lines": "a\n" + strings.Repeat("b", 2<<20) + "\nc\n",
+		"huge-line":   strings.Repeat("a", 6_000_000) + "\nb\n",
 		"shell-lines": "cat /absent\nls /\n",
 		"offsets.csv": "r0,t0,0,0\n",
 		"cut.json":    `{"partitions":[{"topic":"t0","partition":0,"offset":0},{"topic":"compacted","partition":0,"offset":0}]}`,

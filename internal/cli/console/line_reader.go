@@ -3,9 +3,11 @@ package console
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"strings"
 
@@ -24,6 +26,7 @@ type lineReader struct {
 	prompt                                      io.Writer // nil without a terminal
 	line                                        int
 	skipLF                                      bool
+	maxLineBytes                                int64
 }
 
 var readerProperties = []string{
@@ -34,7 +37,12 @@ var readerProperties = []string{
 // newLineReader reads the properties of Kafka's LineMessageReader.
 func newLineReader(topic string, props map[string]string, in io.Reader) (*lineReader, error) {
 	r := &lineReader{topic: topic, keySeparator: "\t", headersDelimiter: "\t", headersSep: ",", headersKeySep: ":",
-		in: bufio.NewReaderSize(in, 1<<16)}
+		in: bufio.NewReaderSize(in, 1<<16), maxLineBytes: math.MaxInt64}
+	for _, key := range []string{"parse.key", "parse.headers", "ignore.error"} {
+		if value := strings.ToLower(strings.TrimSpace(props[key])); value != "" && value != "true" && value != "false" {
+			return nil, fmt.Errorf("%s=%.40s is invalid; use true or false", key, props[key])
+		}
+	}
 	isTrue := func(key string) bool { return strings.EqualFold(strings.TrimSpace(props[key]), "true") }
 	r.parseKey, r.parseHeaders, r.ignoreError = isTrue("parse.key"), isTrue("parse.headers"), isTrue("ignore.error")
 	for key, field := range map[string]*string{"key.separator": &r.keySeparator, "headers.delimiter": &r.headersDelimiter,
@@ -70,16 +78,58 @@ func newLineReader(topic string, props map[string]string, in io.Reader) (*lineRe
 	return r, nil
 }
 
-// next returns the record of the next line; io.EOF after the last one.
+// next returns the record of the next line; io.EOF after the last one. For a line above maxLineBytes, the record is
+// empty, and droppedBytes has the line's size.
 func (r *lineReader) next() (*kgo.Record, error) {
-	r.line++
-	if r.prompt != nil {
-		fmt.Fprint(r.prompt, ">")
+	for {
+		r.line++
+		if r.prompt != nil {
+			fmt.Fprint(r.prompt, ">")
+		}
+		line, size, err := r.readLine()
+		if err != nil {
+			return nil, err
+		}
+		if size > r.maxLineBytes {
+			return &kgo.Record{Topic: r.topic, Context: context.WithValue(context.Background(), droppedKey{}, size)}, nil
+		}
+		if r.line == 1 && r.hasFields() {
+			if strings.HasPrefix(line, "\xff\xfe") || strings.HasPrefix(line, "\xfe\xff") {
+				return nil, errors.New("the input is encoded as UTF-16; save it as UTF-8")
+			}
+			line = strings.TrimPrefix(line, "\ufeff") // which would become a part of the first key
+		}
+		if !r.isBlank(line) {
+			return r.parse(line)
+		}
 	}
-	line, err := r.readLine()
-	if err != nil {
-		return nil, err
+}
+
+// droppedKey is the key of the size of a line that is too long, in its record's context.
+type droppedKey struct{}
+
+// droppedBytes returns the size of the line that a record stands for, if the reader has not kept that line.
+func droppedBytes(r *kgo.Record) (size int64, isDropped bool) {
+	if r.Context != nil {
+		size, isDropped = r.Context.Value(droppedKey{}).(int64)
 	}
+	return size, isDropped
+}
+
+func (r *lineReader) hasFields() bool { return r.parseKey || r.parseHeaders }
+
+// isBlank reports whether a line of keyed input has neither text nor a separator, and so is no record.
+func (r *lineReader) isBlank(line string) bool {
+	if !r.hasFields() || r.ignoreError || strings.TrimSpace(line) != "" {
+		return false
+	}
+	if r.parseHeaders {
+		return !strings.Contains(line, r.headersDelimiter)
+	}
+	return !strings.Contains(line, r.keySeparator)
+}
+
+func (r *lineReader) parse(line string) (_ *kgo.Record, err error) {
 	rec := &kgo.Record{Topic: r.topic}
 	rest := line
 	headers, hasHeaders := "", false
@@ -122,7 +172,7 @@ func (r *lineReader) cut(line, rest, sep, name string) (before, after string, ok
 	if r.ignoreError {
 		return "", rest, false, nil
 	}
-	return "", "", false, fmt.Errorf("line %d has no %s: '%s'; add it, or set ignore.error=true", r.line, name, line)
+	return "", "", false, fmt.Errorf("line %d has no %s: '%.200s'; add it, or set ignore.error=true", r.line, name, line)
 }
 
 func (r *lineReader) isNull(s string) bool { return r.nullMarker != nil && s == *r.nullMarker }
@@ -158,44 +208,53 @@ func (r *lineReader) splitHeaders(text string) ([]kgo.RecordHeader, error) {
 	return headers, nil
 }
 
-// readLine reads up to a line end, which is LF, CR or CR LF. A last line needs none.
-func (r *lineReader) readLine() (string, error) {
+// readLine reads up to a line end, which is LF, CR or CR LF. A last line needs none. Of a line with more than
+// maxLineBytes, it keeps only a part, and counts the rest.
+func (r *lineReader) readLine() (text string, size int64, err error) {
 	var line []byte
 	for {
-		chunk, err := r.in.ReadSlice('\n')
+		if _, err := r.in.Peek(1); errors.Is(err, io.EOF) && size > 0 {
+			return string(line), size, nil
+		} else if err != nil {
+			return "", 0, err
+		}
 		if r.skipLF {
-			r.skipLF = false
-			if len(chunk) > 0 && chunk[0] == '\n' {
-				continue
-			}
+			r.discardLF()
+			continue
 		}
-		if i := bytes.IndexByte(chunk, '\r'); i >= 0 {
-			line = append(line, chunk[:i]...)
-			r.unread(chunk[i+1:], err)
-			return string(line), nil
+		chunk, _ := r.in.Peek(r.in.Buffered()) // neither this nor Discard can fail for buffered bytes
+		end := lineEnd(chunk)
+		size += int64(end)
+		if size <= r.maxLineBytes {
+			line = append(line, chunk[:end]...)
 		}
-		if err == nil {
-			return string(append(line, chunk[:len(chunk)-1]...)), nil
+		if end == len(chunk) {
+			_, _ = r.in.Discard(end)
+			continue
 		}
-		line = append(line, chunk...)
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-		case errors.Is(err, io.EOF) && len(line) > 0:
-			return string(line), nil
-		default:
-			return "", err
+		r.skipLF = chunk[end] == '\r'
+		_, _ = r.in.Discard(end + 1)
+		if r.skipLF && r.in.Buffered() > 0 {
+			r.discardLF()
 		}
+		return string(line), size, nil
 	}
 }
 
-// unread puts back what was read behind a CR; a LF right behind it belongs to the same line end.
-func (r *lineReader) unread(rest []byte, readErr error) {
-	if len(rest) == 1 && rest[0] == '\n' {
-		return
+// discardLF drops the buffered byte after a CR if it is a LF, which belongs to the same line end.
+func (r *lineReader) discardLF() {
+	r.skipLF = false
+	if next, _ := r.in.Peek(1); next[0] == '\n' {
+		_, _ = r.in.Discard(1)
 	}
-	if len(rest) == 0 {
-		r.skipLF = readErr == nil || errors.Is(readErr, bufio.ErrBufferFull)
-		return
+}
+
+// lineEnd returns the position of the first CR or LF, or the length of a chunk without one.
+func lineEnd(chunk []byte) int {
+	for _, c := range []byte("\n\r") {
+		if i := bytes.IndexByte(chunk, c); i >= 0 {
+			chunk = chunk[:i]
+		}
 	}
-	r.in = bufio.NewReaderSize(io.MultiReader(strings.NewReader(string(rest)), r.in), 1<<16)
+	return len(chunk)
 }

@@ -151,6 +151,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 		return err
 	}
 	defer sender.close()
+	reader.maxLineBytes = min(settings.Long("max.request.size"), settings.Long("buffer.memory")) + separatorBytes
 	if sender.batchBytes <= admin.BatchOverheadBytes && !sender.unacknowledged && !command.Given(cmd, "sync") {
 		settings.Note("batch.size", "does not turn batching off in this tool; use --sync for one line in each batch")
 	}
@@ -173,6 +174,9 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	}
 	return err
 }
+
+// separatorBytes is how much longer than the largest record a line may be, for its separators and null markers.
+const separatorBytes = 4 << 20
 
 func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineReader, error) {
 	if class := command.Text(cmd, "line-reader"); class != lineReaderClass {

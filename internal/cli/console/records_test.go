@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -35,6 +36,8 @@ func TestLineReader(t *testing.T) {
 		{"empty lines are records", "", "\n\na\n", `null "";null "";null "a"`},
 		{"CR before the end", "", "a\r", `null "a"`},
 		{"keys", "parse.key=true", "k\tv\n\tv\nk\t\nk\tv\tw", `"k" "v";"" "v";"k" "";"k" "v\tw"`},
+		{"blank lines among keys", "parse.key=true", "\ufeffk\tv\n \n\t\nl\tw\r\n\r\n", `"k" "v";"" "";"l" "w"`},
+		{"keys in UTF-16", "parse.key=true", "\xff\xfek\x00\t\x00", `the input is encoded as UTF-16; save it as UTF-8`},
 		{"own separator", "parse.key=true key.separator=::", "k::v:w", `"k" "v:w"`},
 		{"no separator", "parse.key=true", "k\tv\nkv", `"k" "v";line 2 has no key separator: 'kv'; add it, or set ignore.error=true`},
 		{"errors ignored", "parse.key=true ignore.error=true", "kv\nk\tv", `null "kv";"k" "v"`},
@@ -108,5 +111,23 @@ func TestRecordFormat(t *testing.T) {
 		if diff := cmp.Diff(tc.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tc.props, diff)
 		}
+	}
+}
+
+func TestLineReaderDoesNotKeepALineThatIsTooLong(t *testing.T) {
+	r, err := newLineReader("t", nil, iotest.HalfReader(strings.NewReader(strings.Repeat("x", 300_000)+"\r\nnext")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.maxLineBytes = 1000
+	long, err := r.next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size, _ := droppedBytes(long); size != 300_000 || long.Value != nil {
+		t.Errorf("it counts %d bytes, and keeps %d", size, len(long.Value))
+	}
+	if next, err := r.next(); err != nil || string(next.Value) != "next" {
+		t.Errorf("the next line is %v, %v", next, err)
 	}
 }

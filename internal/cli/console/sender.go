@@ -111,6 +111,11 @@ func (s *sender) send(chunk []*kgo.Record) {
 	alwaysAllowed := min(s.batchLimit, s.settings.Long("max.request.size"), s.settings.Long("buffer.memory")) - admin.BatchOverheadBytes
 	allowed := make([]*kgo.Record, 0, len(chunk))
 	for _, r := range chunk {
+		if bytes, isDropped := droppedBytes(r); isDropped {
+			s.lost++
+			fmt.Fprintf(s.stderr, "cannot produce to topic %s (a line of %d bytes): %v\n", r.Topic, bytes, s.settings.CheckRecordSize(bytes))
+			continue
+		}
 		if bytes := recordBytes(r); bytes > alwaysAllowed {
 			if err := s.admitLarge(bytes); err != nil {
 				s.reportLost(r, err)
