@@ -2,6 +2,7 @@ package cli
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/ottla-io/ottla/ottlatest"
 )
@@ -68,4 +69,25 @@ func TestExplainAccessGivesTheBrokersVerdictOrNone(t *testing.T) {
 	expectResult(t, explain("viewer", "open"), 1, `^cannot tell`)
 	expectResult(t, explain("viewer", "guarded"), 0, `^User:a may not Read TOPIC "guarded", unless it is in super.users`)
 	expectResult(t, explain("viewer", "open")+" --config "+settingsFile(t, "super.users=User:a"), 0, `^User:a may Read`)
+}
+
+func TestAProposalNeedsTheReassignmentsOnlyWhileAReplicaIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		w.write("t0.json", `{"topics":[{"topic":"t0"}]}`)
+		const generate = "reassign-partitions --generate --topics-to-move-json-file $DIR/t0.json --broker-list 1,2,3"
+		w.logIn("narrow", "secret")
+		w.expect(t.Context(), generate, `(?s)Proposed.*"replicas":\[\d,\d,\d\].*exit 0`)
+
+		w.logIn("admin", "secret")
+		w.expect(t.Context(), "topics --create --topic t9 --replica-assignment 1", `exit 0`)
+		w.Produce("t9", ottlatest.Record{Value: make([]byte, 100_000)})
+		w.write("t0.json", `{"topics":[{"topic":"t9"}]}`)
+		w.write("slow.json", `{"partitions":[{"topic":"t9","partition":0,"replicas":[2]}]}`)
+		w.Node(2).CutOff(w.Node(1))
+		w.expect(t.Context(), "reassign-partitions --execute --reassignment-json-file $DIR/slow.json", `exit 0`)
+		w.expect(t.Context(), generate, `(?s)"replicas":\[2,1\].*Proposed.*"replicas":\[\d\].*exit 0`)
+		w.logIn("narrow", "secret")
+		w.expect(t.Context(), generate, `(?s)^Error: [^\n]*cannot tell how many replicas partition t9-0 has.*exit 1`)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -257,7 +258,10 @@ func movement(p *plan, current map[storage.TopicPartition]admin.Reassignment, be
 			}
 		}
 		slices.Sort(list)
-		return kmsg.StringPtr(strings.Join(list, ","))
+		if text := strings.Join(list, ","); len(text) <= math.MaxInt16 {
+			return &text
+		}
+		return new("*") // no setting can be longer, and a throttle slows only the replicas that are not in sync
 	}
 	topics = map[string]configValues{}
 	for tp := range from {

@@ -37,15 +37,58 @@ func generateReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
-	running, err := t.Reassignments(ctx)
-	t.Warn("a partition that is being moved gets too many replicas, because the running reassignments are unknown", err)
-	proposed, err := propose(afterMoves(current, running), racks)
+	if unused := slices.DeleteFunc(brokers, func(id int32) bool { _, isLive := racks[id]; return isLive }); len(unused) > 0 {
+		fmt.Fprintf(t.Err, "Warning: broker %s of --broker-list does not exist or is down, and gets no replica.\n", admin.JoinIDs(unused))
+	}
+	settled, err := t.settledAssignment(ctx, current)
+	if err != nil {
+		return err
+	}
+	proposed, err := propose(settled, racks)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(t.Out, "Current partition replica assignment\n%s\n\n", current.json(dirs))
 	fmt.Fprintf(t.Out, "Proposed partition reassignment configuration\n%s\n", proposed.json(nil))
 	return unknown
+}
+
+// settledAssignment returns the replicas that some partitions will have once no reassignment runs. One ends as soon as
+// its new replicas are in sync. So the tool needs the list of reassignments, and the right to that list, only if a
+// partition has a replica outside the ISR.
+func (t *reassignment) settledAssignment(ctx context.Context, partitions assignment) (assignment, error) {
+	topics := slices.Collect(maps.Keys(admin.ByTopic(admin.SortedPartitions(partitions))))
+	current, behind, err := t.replicasAndLag(ctx, topics)
+	if err != nil || len(behind) == 0 {
+		return current, err
+	}
+	running, err := t.Reassignments(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot tell how many replicas partition %s has, because one is not in sync and may belong to a reassignment; "+
+			"wait until it is in sync, or list the reassignments, which needs Describe on the cluster: %w", slices.MinFunc(behind, storage.TopicPartition.Compare), err)
+	}
+	current, _, err = t.replicasAndLag(ctx, topics) // a reassignment may have ended before the listing
+	for tp := range current {
+		if m, isMoving := running[tp]; isMoving {
+			current[tp] = m.Replicas
+		}
+	}
+	return afterMoves(current, running), err
+}
+
+// replicasAndLag returns the replicas of topics, and the partitions with a replica outside the ISR.
+func (t *reassignment) replicasAndLag(ctx context.Context, topics []string) (current assignment, behind []storage.TopicPartition, _ error) {
+	current, described := assignment{}, t.DescribeTopics(ctx, topics)
+	for name, topic := range described {
+		for _, p := range topic.Value.Partitions {
+			tp := storage.TopicPartition{Topic: name, Partition: p.Partition}
+			current[tp] = p.Replicas
+			if len(p.ISR) < len(p.Replicas) && len(p.Replicas) > 1 {
+				behind = append(behind, tp)
+			}
+		}
+	}
+	return current, behind, described.Failures("topic")
 }
 
 // afterMoves leaves out the replicas that a running reassignment removes, which would count beside their successors.
