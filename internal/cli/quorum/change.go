@@ -212,11 +212,9 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 	return nil
 }
 
-// voterPatience is how long the tool waits for the voters' next fetches. A running voter fetches twice a second.
-const voterPatience = 3 * time.Second
-
 // checkRemoval refuses a removal that would stop the quorum. It counts only the voters that fetch from now on. Ottla's
 // leader cannot tell that a voter has failed a moment ago, Kafka's checks nothing, and a dry run sends no request.
+// A safe removal passes as soon as enough voters have fetched, so only a refusal takes the whole wait for a failover.
 func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey) error {
 	first, err := loadView(ctx, a)
 	if err != nil || !first.hasVoter(key) {
@@ -224,7 +222,8 @@ func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey)
 	}
 	fetches := fetchCounts{}
 	fetches.running(first)
-	for deadline := time.Now().Add(voterPatience); ; time.Sleep(100 * time.Millisecond) {
+	defer a.WaitFor("the remaining voters to fetch from the leader")()
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		q, err := loadView(ctx, a)
 		if err != nil {
 			return err
@@ -233,7 +232,7 @@ func checkRemoval(ctx context.Context, a *admin.Client, key voterset.ReplicaKey)
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > a.Stretch(a.FailoverWait()) {
 			return fmt.Errorf("cannot remove controller %d: %w", key.ID, err)
 		}
 	}
