@@ -25,7 +25,8 @@ import (
 
 // recipes are the steps of everyday tasks. $N names the recipe's topic and group, which start with
 // one partition and no records. "<NAME" gives a step one of recipeInputs, and $FILE is a file with
-// the same text. A step that starts with "=" must also print the same.
+// the same text. A step that starts with "=" must also print the same. In one that starts with "!", a part of
+// the job fails, so Ottla's tool exits with 1 where Kafka's exits with 0.
 var recipes = []struct {
 	name  string
 	steps []string
@@ -36,13 +37,13 @@ var recipes = []struct {
 		"=" + consume + "--from-beginning --max-messages 2 --formatter-property print.headers=true --formatter-property print.key=true " +
 			"--formatter-property print.offset=true --formatter-property print.partition=true --formatter-property print.epoch=true"}},
 	{"tombstones", []string{configure + "cleanup.policy=compact", produce + parseKey + "--reader-property null.marker=v3 <keyed"}},
-	{"missing-key", []string{configure + "cleanup.policy=compact", produce + "<odd", produce + "--sync <odd"}},
+	{"missing-key", []string{configure + "cleanup.policy=compact", "!" + produce + "<odd", produce + "--sync <odd"}},
 	{"codecs", []string{produce + "--compression-codec zstd <wide", produce + "--compression-codec <wide", produce + property + "compression.type=lz4 <wide"}},
 	{"acks", []string{produce + "--request-required-acks 1 <hundred", produce + property + "enable.idempotence=false <odd", produce + "--sync <odd"}},
 	{"large-file", []string{configure + "max.message.bytes=262144", produce + "<file"}},
 	{"small-limit", []string{configure + "max.message.bytes=5000", produce + "<wide"}},
-	{"large-line", []string{configure + "max.message.bytes=6000000", produce + "<large", produce + property + "max.request.size=6000000 <large"}},
-	{"refused-line", []string{produce + property + "max.request.size=6000000 <tail"}},
+	{"large-line", []string{configure + "max.message.bytes=6000000", "!" + produce + "<large", produce + property + "max.request.size=6000000 <large"}},
+	{"refused-line", []string{"!" + produce + property + "max.request.size=6000000 <tail"}},
 	{"resume", []string{fill, "=" + member + "--from-beginning --max-messages 40", "=" + member + "--max-messages 10"}},
 	{"peek", []string{fill, "=" + member + "--from-beginning --max-messages 40 " + property + "enable.auto.commit=false"}},
 	{"client-file", []string{fill, "=" + consume + "--max-messages 7 --command-config $FILE <consumer"}},
@@ -50,7 +51,7 @@ var recipes = []struct {
 	{"empty-partitions", []string{fill, grow, member + "--from-beginning --timeout-ms 2000"}},
 	{"expired-commit", []string{fill, reset + "--to-offset 5", "delete-records --offset-json-file $FILE <deletion", "=" + member + "--timeout-ms 2000"}},
 	{"by-duration", []string{fill, "=" + member + "--max-messages 5 " + property + "auto.offset.reset=by_duration:PT1H"}},
-	{"no-reset", []string{fill, "=" + member + property + "auto.offset.reset=none"}},
+	{"no-reset", []string{fill, "!=" + member + property + "auto.offset.reset=none"}},
 	{"consumer-protocol", []string{fill, "=" + member + "--from-beginning --max-messages 5 " + property + "group.protocol=consumer"}},
 	{"static-member", []string{fill, member + "--from-beginning --max-messages 5 " + property + "group.instance.id=one"}},
 	{"partition", []string{fill, "=" + consume + "--partition 0 --offset 42 --max-messages 2", "=" + consume + "--partition 0 --offset 500 --timeout-ms 500"}},
@@ -191,11 +192,15 @@ func follow(t *testing.T, tools toolSet, bootstrap, name string, steps []string)
 	file := filepath.Join(t.TempDir(), "input")
 	expand := strings.NewReplacer("$N", name, "$FILE", file).Replace
 	for _, step := range append([]string{"topics --create --topic $N"}, steps...) {
+		step, failsInPart := strings.CutPrefix(step, "!")
 		step, compareOutput := strings.CutPrefix(step, "=")
 		step, input, _ := strings.Cut(step, "<")
 		stdin := expand(recipeInputs[input])
 		noError(t, os.WriteFile(file, []byte(stdin), 0o600))
 		out := tools(t, stdin, append(strings.Fields(expand(step)), "--bootstrap-server", bootstrap))
+		if failsInPart && strings.HasPrefix(name, "kafka-") && out.Code == 0 {
+			out.Code = 1
+		}
 		fmt.Fprintf(&result, "exit %d; ", out.Code)
 		if out.Code != 0 {
 			t.Logf("%s: %.500s", expand(step), out.Err)

@@ -19,6 +19,8 @@ import (
 // Apache Kafka's. Marks in front of a command: ~ waits until it prints the same, % prints its lines in any order, # prints numbers that are of no
 // account (offsets, times, ports). What an error says is up to each server: only that there is one, and its class, is compared.
 //
+// The mark ! is for a change of which a part fails: Kafka's tool exits with 0, and Ottla's with 1.
+//
 // log-dirs runs while the topic has one record, because the size of a longer batch depends on the time between its records.
 const story = `
 topics --bootstrap-server $B --create --topic orders --replica-assignment 1:2:3,2:3:1,3:1:2 --config retention.ms=3600000
@@ -147,7 +149,7 @@ get-offsets --bootstrap-server $B --topic lines
 get-offsets --bootstrap-server $B --topic-partitions lines:0,orders:1-3 --time earliest
 get-offsets --bootstrap-server $B --topic nothing
 get-offsets --bootstrap-server $B --time soon
-% delete-records --bootstrap-server $B --offset-json-file FILES/delete
+%! delete-records --bootstrap-server $B --offset-json-file FILES/delete
 leader-election --bootstrap-server $B --election-type preferred --all-topic-partitions
 leader-election --bootstrap-server $B --election-type preferred --topic orders --partition 0
 leader-election --bootstrap-server $B --election-type unclean --path-to-json-file FILES/elect
@@ -283,7 +285,7 @@ func TestSame(t *testing.T) {
 func tell(t *testing.T, kafka, ours, own *side, story string) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(story)) {
-		command := strings.TrimLeft(line, "~%#@ ")
+		command := strings.TrimLeft(line, "~%#@! ")
 		marks := strings.TrimSuffix(line, command)
 		command = strings.TrimSpace(command)
 		var want, got, wantOwn, gotOwn string
@@ -291,6 +293,9 @@ func tell(t *testing.T, kafka, ours, own *side, story string) {
 			byJava := ours.run(t, command)
 			if kafka != nil {
 				want, got = printed(kafka, kafka.run(t, command), marks), printed(ours, byJava, marks)
+			}
+			if strings.Contains(marks, "!") && byJava.Code == 0 {
+				byJava.Code = 1
 			}
 			wantOwn, gotOwn = terse(ours, byJava, marks), terse(own, own.run(t, command), marks)
 		}
