@@ -130,8 +130,8 @@ func TestDeleteRecordsWhileAReplicaIsDown(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	out := tool(t, "delete-records --offset-json-file "+offsets+" --command-config "+settings+" --bootstrap-server "+in.nodes[1].Bootstrap)
-	if want := "TimeoutException: the leader, broker 2, has deleted the records before offset 2, but the replica on broker 3 has not"; !strings.Contains(out, want) {
+	out, err := servertest.Ottla(t, "delete-records", "--offset-json-file", offsets, "--command-config", settings, "--bootstrap-server", in.nodes[1].Bootstrap)
+	if want := "TimeoutException: the leader, broker 2, has deleted the records before offset 2, but the replica on broker 3 has not"; err == nil || !strings.Contains(out, want) {
 		t.Errorf("got %s\nwant %s", out, want)
 	}
 }

@@ -80,7 +80,7 @@ func askVersions(addr string, timeout time.Duration) error {
 	return err
 }
 
-// The tools stop at a rejected login. Like kafka-consumer-groups.sh, consumer-groups still exits with 0.
+// The tools stop at a rejected login.
 func TestToolsReportRejectedLogin(t *testing.T) {
 	t.Parallel()
 	n := start(t, "SASL_PLAINTEXT", passwordSettings)
@@ -94,5 +94,5 @@ func TestToolsReportRejectedLogin(t *testing.T) {
 	} {
 		toolFails(t, "unknown user or wrong password", args(line)...)
 	}
-	contains(t, "consumer-groups", tool(t, args("consumer-groups --list")...), "SaslAuthenticationException")
+	toolFails(t, "SaslAuthenticationException", args("consumer-groups --list")...)
 }

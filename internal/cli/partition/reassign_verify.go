@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,12 +42,23 @@ func (t *reassignment) verify(ctx context.Context, p *plan) error {
 	for _, s := range states {
 		moving = moving || s.future != ""
 		lines = append(lines, s.String())
+		if _, isReassigned := current[s.TopicPartition]; !isReassigned && cmp.Or(s.future, s.current) != s.target {
+			t.markOffPlan()
+		}
 	}
 	fmt.Fprintln(t.Out, strings.Join(lines, "\n"))
 	if len(current) > 0 || moving || command.Given(t.cmd, "preserve-throttles") {
 		return unknown
 	}
 	return errors.Join(unknown, t.clearThrottles(ctx, p))
+}
+
+// markOffPlan notes a replica that is neither at its place in the plan, nor on its way there. This part of --verify only
+// reads, so it keeps its exit code under the name of Kafka's script.
+func (t *reassignment) markOffPlan() {
+	if !t.AsKafka {
+		t.MarkIncomplete()
+	}
 }
 
 // printProgress tells of each partition of the plan whether it has the replicas that it was to get.
@@ -63,9 +75,7 @@ func (t *reassignment) printProgress(ctx context.Context, p *plan, current map[s
 		default:
 			fmt.Fprintf(t.Out, "There is no active reassignment of partition %s, but replica set is %s rather than %s.\n",
 				tp, admin.JoinIDs(now[tp]), admin.JoinIDs(p.replicas[tp]))
-			if !t.AsKafka { // this part of --verify only reads
-				t.MarkIncomplete()
-			}
+			t.markOffPlan()
 		}
 	}
 	return err

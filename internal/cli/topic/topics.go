@@ -110,6 +110,7 @@ func checkTopicFlags(s *command.Streams, cmd *cobra.Command) error {
 	}
 	if command.Given(cmd, "delete-config") {
 		fmt.Fprintln(s.Err, "--delete-config has no effect; delete a topic's settings with the configs tool")
+		s.MarkIncomplete()
 	}
 	if _, ok := admin.Bootstrap(s, cmd); !ok {
 		return errors.New("--bootstrap-server is required")
