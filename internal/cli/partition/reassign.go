@@ -177,6 +177,11 @@ func (t *reassignment) readPlan() (*plan, error) {
 		if err != nil {
 			return nil, err
 		}
+		for field := range item {
+			if !slices.Contains([]string{"topic", "partition", "replicas", "log_dirs"}, field) {
+				t.Warn(fmt.Sprintf("the field %.40q is ignored", field), errors.New("a partition has topic, partition, replicas and log_dirs"))
+			}
+		}
 		var dirs []string
 		if item["log_dirs"] != nil {
 			if dirs, err = required(item, "log_dirs", listOf(parseName)); err != nil {
