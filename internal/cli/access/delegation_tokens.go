@@ -221,9 +221,6 @@ func describeTokens(ctx context.Context, t *tokens) error {
 	req := kmsg.NewPtrDescribeDelegationTokenRequest()
 	if len(owners) == 0 {
 		fmt.Fprintln(t.Out, "Calling describe token operation for current user.")
-		if t.AsKafka { // Kafka's tool asks for the tokens of nobody, and shows none
-			req.Owners = []kmsg.DescribeDelegationTokenRequestOwner{}
-		}
 	} else {
 		fmt.Fprintf(t.Out, "Calling describe token operation for owners: %s\n", text)
 	}

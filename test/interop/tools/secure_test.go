@@ -38,7 +38,6 @@ acls $C --list
 # delegation-tokens $S --describe
 # delegation-tokens $S --create --max-life-time-period -1 --renewer-principal User:a --renewer-principal User:b
 ~# delegation-tokens $S --describe --owner-principal User:admin
-# delegation-tokens $S --describe
 ~# delegation-tokens $S --renew --hmac $H --renew-time-period 60000
 delegation-tokens $S --renew --hmac abcd --renew-time-period 60000
 ~# delegation-tokens $S --expire --hmac $H --expiry-time-period -1
