@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"context"
+	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -65,10 +68,10 @@ func TestExplainAccessGivesTheBrokersVerdictOrNone(t *testing.T) {
 	explain := func(user, topic string) string {
 		return "ottla explain access User:a Read --topic " + topic + " -b " + c.BootstrapServers() + " --command-config " + loginFile(t, user, "secret")
 	}
-	expectResult(t, explain("admin", "open"), 0, `^User:a may Read.*allow.everyone.if.no.acl.found is true`)
+	expectResult(t, explain("admin", "open"), 0, `^User:a may READ.*allow.everyone.if.no.acl.found is true`)
 	expectResult(t, explain("viewer", "open"), 1, `^cannot tell`)
-	expectResult(t, explain("viewer", "guarded"), 0, `^User:a may not Read TOPIC "guarded", unless it is in super.users`)
-	expectResult(t, explain("viewer", "open")+" --config "+settingsFile(t, "super.users=User:a"), 0, `^User:a may Read`)
+	expectResult(t, explain("viewer", "guarded"), 0, `^User:a may not READ TOPIC "guarded", unless it is in super.users`)
+	expectResult(t, explain("viewer", "open")+" --config "+settingsFile(t, "super.users=User:a"), 0, `^User:a may READ`)
 }
 
 func TestAProposalNeedsTheReassignmentsOnlyWhileAReplicaIsBehind(t *testing.T) {
@@ -90,4 +93,24 @@ func TestAProposalNeedsTheReassignmentsOnlyWhileAReplicaIsBehind(t *testing.T) {
 		w.logIn("narrow", "secret")
 		w.expect(t.Context(), generate, `(?s)^Error: [^\n]*cannot tell how many replicas partition t9-0 has.*exit 1`)
 	})
+}
+
+// endlessLines calls interrupt at each read, and always has more.
+type endlessLines struct{ interrupt func() }
+
+func (e endlessLines) Read(p []byte) (int, error) {
+	e.interrupt()
+	return copy(p, "a\nb\n"), nil
+}
+
+func TestAnInterruptedProducerFailsIfInputIsLeft(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Topic("t", 1))
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var errs strings.Builder
+	code := run(ctx, strings.Fields("ottla console-producer --topic t -b "+c.BootstrapServers()), endlessLines{interrupt}, io.Discard, &errs)
+	if code != 1 || !strings.Contains(errs.String(), "interrupted before the end of the input") {
+		t.Errorf("exit code %d and:\n%s", code, &errs)
+	}
 }

@@ -24,7 +24,7 @@ func TestDumpLogReadsSavedCopiesOfDamagedSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		out, errs, code := runTool(t, "", "dump-log", "--files", path)
-		if _, got, _ := strings.Cut(out, "\n"); code != 0 || (got == want) != isSegment || strings.Contains(errs, "unknown file") == isSegment {
+		if _, got, _ := strings.Cut(out, "\n"); (code == 0) != isSegment || (got == want) != isSegment || strings.Contains(errs, "unknown file") == isSegment {
 			t.Errorf("%s: exit code %d, output:\n%s%s", name, code, out, errs)
 		}
 	}

@@ -47,11 +47,11 @@ func TestDumpLogPrintsWhatKafkaPrints(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Chdir("testdata/dump")
-			out, errs, code := runTool(t, "", append([]string{"dump-log"}, args...)...)
-			if code != 0 {
-				t.Errorf("exit code %d: %s", code, errs)
+			var out, errs strings.Builder
+			if code := run(t.Context(), append([]string{"kafka-dump-log.sh"}, args...), nil, &out, &errs); code != 0 {
+				t.Errorf("exit code %d: %s", code, &errs)
 			}
-			if diff := cmp.Diff(string(want), out); diff != "" {
+			if diff := cmp.Diff(string(want), out.String()); diff != "" {
 				t.Errorf("output differs from Kafka's (-kafka +ottla):\n%s", diff)
 			}
 		})
@@ -92,7 +92,7 @@ func TestDumpLogComplains(t *testing.T) {
 		{"wrong CRC", []string{garbled}, "isvalid: false", "", 0},
 		{"entry with another offset", []string{wrongOffset}, "offset: 2129 position: 0", "Index offset: 2129, log offset: 2127", 0},
 		{"odd size", []string{oddSize, "--index-sanity-check"}, "", "12 bytes are not a whole number of 8-byte entries", 1},
-		{"unknown snapshot", []string{future}, "Dumping", "unknown file version 2", 0},
+		{"unknown snapshot", []string{future}, "Dumping", "unknown file version 2", 1},
 		{"no such file", []string{filepath.Join(dir, "00000000000000000077.log")}, "Log starting offset: 77", "no such file", 1},
 		{"no offset in the name", []string{filepath.Join(dir, "orders.log")}, "", "does not begin with an offset", 1},
 		{"key missing", []string{"testdata/dump/codecs/00000000000000000000.log", "--offsets-decoder"}, "| offset: 0",

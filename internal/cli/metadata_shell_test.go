@@ -29,7 +29,7 @@ func TestShellAnswersAsKafkas(t *testing.T) {
 		t.Fatalf("only %d commands", len(typed))
 	}
 	var out, errs strings.Builder
-	if code := run(t.Context(), []string{"ottla", "metadata-shell", "--snapshot", shellSnapshot}, strings.NewReader(strings.Join(typed, "")), &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"kafka-metadata-shell.sh", "--snapshot", shellSnapshot}, strings.NewReader(strings.Join(typed, "")), &out, &errs); code != 0 {
 		t.Fatalf("exit %d: %s", code, errs.String())
 	}
 	answers := strings.Split(strings.TrimPrefix(out.String(), "[ Kafka Metadata Shell ]\n"), ">> ")[1:]

@@ -58,10 +58,16 @@ func (s shell) args(command string) []string {
 // run returns the output of a tool that must exit with 0, and whose standard error must match.
 func (s shell) run(command, stdin, wantStderr string) string {
 	s.Helper()
+	return s.exits(0, command, stdin, wantStderr)
+}
+
+// exits is run for any exit code.
+func (s shell) exits(wantCode int, command, stdin, wantStderr string) string {
+	s.Helper()
 	var out, stderr terminal
 	code := cli.Main(s.args(command), strings.NewReader(stdin), &out, &stderr)
-	if code != 0 || !regexp.MustCompile(wantStderr).MatchString(stderr.String()) {
-		s.Fatalf("%s: exit %d, want 0 and %q in:\n%.2000s", command, code, wantStderr, &stderr)
+	if code != wantCode || !regexp.MustCompile(wantStderr).MatchString(stderr.String()) {
+		s.Fatalf("%s: exit %d, want %d and %q in:\n%.2000s", command, code, wantCode, wantStderr, &stderr)
 	}
 	return out.String()
 }
@@ -117,17 +123,17 @@ func TestConsoleProducerWarnsWhenItExceedsBatchSize(t *testing.T) {
 func TestConsoleProducerCountsLostRecords(t *testing.T) {
 	s := newShell(t, ottlatest.Setting("message.max.bytes", "2000"), ottlatest.Setting("auto.create.topics.enable", "false"))
 	lines := "a\n" + strings.Repeat("x", 3000) + "\nb\n" + strings.Repeat("x", 2_000_000) + "\nc\n"
-	s.run("console-producer --topic t", lines, `(?s)producer's max.request.size.*\n2 of 5 records were not acknowledged\n$`)
+	s.exits(1, "console-producer --topic t", lines, `(?s)producer's max.request.size.*\n2 of 5 records were not acknowledged\n$`)
 	s.reads("--from-beginning", "a\nb\nc\n")
-	s.run("console-producer --topic absent --max-block-ms 1", "a\n", `max.block.ms\n1 of 1 records`)
-	s.run("console-producer --topic no/good", "a\n", `INVALID_TOPIC.*\n1 of 1 records`)
+	s.exits(1, "console-producer --topic absent --max-block-ms 1", "a\n", `max.block.ms\n1 of 1 records`)
+	s.exits(1, "console-producer --topic no/good", "a\n", `INVALID_TOPIC.*\n1 of 1 records`)
 }
 
 func TestConsoleProducerReportsTooFewReplicas(t *testing.T) {
 	s := newShell(t, ottlatest.Controllers(1), ottlatest.Brokers(2), ottlatest.Setting("min.insync.replicas", "2"))
 	s.cluster.Brokers()[1].Stop()
 	s.cluster.AwaitISR("t", 0, s.cluster.Brokers()[0])
-	s.run("console-producer --topic t --command-property delivery.timeout.ms=1000", "a\n", `too few in-sync replicas.*\n1 of 1 records`)
+	s.exits(1, "console-producer --topic t --command-property delivery.timeout.ms=1000", "a\n", `too few in-sync replicas.*\n1 of 1 records`)
 }
 
 // startProducer runs a console producer on a pipe, and returns when it has stored or lost the line "first".

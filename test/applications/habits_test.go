@@ -1,6 +1,7 @@
 package applications
 
 import (
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -20,7 +21,10 @@ func TestAHealthCheckPassesBesideAnUnreachableBroker(t *testing.T) {
 	s := newShell(t, ottlatest.Brokers(2), ottlatest.Controllers(1),
 		ottlatest.Setting("ottla.broker.early.fencing.enable", "false"), ottlatest.Setting("broker.session.timeout.ms", "600000"))
 	s.cluster.Brokers()[1].Kill()
-	out := s.run("broker-api-versions", "", "^$")
+	out := s.exits(1, "broker-api-versions", "", "^$")
+	if code := cli.Main([]string{"kafka-broker-api-versions.sh", "--bootstrap-server", s.bootstrap}, nil, io.Discard, io.Discard); code != 0 {
+		t.Errorf("Kafka's script name exits with %d", code)
+	}
 	if !strings.Contains(out, "-> ERROR: unable to dial") || !strings.Contains(out, "Produce(0)") {
 		t.Errorf("want the versions of one broker, and the error of the other:\n%s", out)
 	}

@@ -42,7 +42,7 @@ func TestAToolDoesNotRetryAStringThatIsTooLong(t *testing.T) {
 	s := newShell(t)
 	command := fmt.Sprintf("configs --alter --entity-type topics --entity-name t --add-config retention.ms=%040000d", 1)
 	s.fails(command, "too long to encode\n")
-	s.run("console-consumer --topic "+strings.Repeat("t", 250), "", "INVALID_TOPIC_EXCEPTION")
+	s.exits(1, "console-consumer --topic "+strings.Repeat("t", 250), "", "INVALID_TOPIC_EXCEPTION")
 }
 
 func TestThePerfProducerGivesUpACommit(t *testing.T) {

@@ -168,6 +168,7 @@ func (t *reassignment) readPlan() (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	unknown := map[string]bool{}
 	for _, item := range list {
 		tp, err := item.topicPartition()
 		if err != nil {
@@ -179,7 +180,7 @@ func (t *reassignment) readPlan() (*plan, error) {
 		}
 		for field := range item {
 			if !slices.Contains([]string{"topic", "partition", "replicas", "log_dirs"}, field) {
-				t.Warn(fmt.Sprintf("the field %.40q is ignored", field), errors.New("a partition has topic, partition, replicas and log_dirs"))
+				unknown[field] = true
 			}
 		}
 		var dirs []string
@@ -199,6 +200,9 @@ func (t *reassignment) readPlan() (*plan, error) {
 				p.dirs[replicaOf{tp, replicas[i]}] = dir
 			}
 		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(unknown)) {
+		fmt.Fprintf(t.cmd.ErrOrStderr(), "Warning: the field %.40q is ignored; a partition has topic, partition, replicas and log_dirs.\n", field)
 	}
 	return p, nil
 }
