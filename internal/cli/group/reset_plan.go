@@ -105,8 +105,7 @@ func parsePlan(text []byte, groups []string) (map[string]targets, error) {
 	if err != nil {
 		return nil, err
 	}
-	reader := csv.NewReader(bytes.NewReader(keepQuotedCRLF(text)))
-	reader.FieldsPerRecord = -1
+	reader := planReader(text)
 	plan, width := map[string]targets{}, 0
 	for {
 		row, err := reader.Read()
@@ -133,6 +132,19 @@ func parsePlan(text []byte, groups []string) (map[string]targets, error) {
 	}
 }
 
+// planReader also reads the separators that spreadsheets write instead of a comma or a LF, if the file has none of those.
+func planReader(text []byte) *csv.Reader {
+	if !bytes.Contains(text, []byte("\n")) && !bytes.Contains(text, []byte(`"`)) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	reader := csv.NewReader(bytes.NewReader(keepQuotedCRLF(text)))
+	reader.FieldsPerRecord = -1
+	if i := bytes.IndexAny(text, ";\t"); i >= 0 && !bytes.Contains(text, []byte(",")) {
+		reader.Comma = rune(text[i])
+	}
+	return reader
+}
+
 // planHeader matches the titles of the columns, but only in their right order.
 var planHeader = regexp.MustCompile(`(?i)^([^,]*group[^,]*,)?[^,]*topic[^,]*,[^,]*partition[^,]*,[^,]*offset[^,]*$`)
 
@@ -143,6 +155,9 @@ func addRow(plan map[string]targets, row, groups []string) error {
 	if len(row) != 4 {
 		return fmt.Errorf("%.80q is not GROUP,TOPIC,PARTITION,OFFSET with commas between the fields; "+
 			"GROUP may be left out with a single --group", strings.Join(row, ","))
+	}
+	if strings.TrimSpace(row[1]) == "" {
+		return errors.New("the topic is empty; the columns are [GROUP,]TOPIC,PARTITION,OFFSET")
 	}
 	partition, err := strconv.ParseInt(strings.TrimSpace(row[2]), 10, 32)
 	if err != nil {

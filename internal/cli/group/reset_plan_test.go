@@ -23,7 +23,9 @@ func TestParsePlan(t *testing.T) {
 		"t,0,-1":                                    "error",
 		"t,0,1.5":                                   "error",
 		"t,4294967296,5":                            "error",
-		"t;0;5":                                     "error",
+		"t;0;5\rt;1;6":                              "map[t-0:5 t-1:6]",
+		"g\tt\t0\t5":                                "map[t-0:5]",
+		"t,,0,5":                                    "error",
 		"t,0,5\ng,t,1,5":                            "error",
 	} {
 		plan, err := parsePlan([]byte(text), []string{"g"})
