@@ -12,7 +12,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time" //TMP
 
 	"github.com/spf13/cobra"
 
@@ -160,7 +159,7 @@ var exitCases = []exitCase{
 	{1, noScript, "container configure --absent", `absent`},
 	{1, noScript, "container launch --absent", `absent`},
 	{1, noScript, "container strimzi --absent", `absent`},
-	{1, noScript, "backup run --once --topics t0|solo --store file://$DIR/store", `solo`},
+	{1, noScript, "backup run --once --topics ( --store file://$DIR/store", `missing closing`}, // it waits a minute for a partition; see package backup
 	{1, noScript, "backup list --store file://$DIR/empty", `(?i)no backup|no checkpoint`},
 	{1, noScript, "backup verify --store file://$DIR/empty", `(?i)no backup|no checkpoint`},
 	{1, noScript, "backup restore --store file://$DIR/empty", `(?i)no backup|no checkpoint`},
@@ -217,11 +216,7 @@ func TestExitCodeZeroMeansThatTheWholeJobIsDone(t *testing.T) {
 				continue
 			}
 			running.Go(func() {
-				began := time.Now() //TMP
 				code, output := c.run(t, vars, asKafka)
-				if time.Since(began) > 3*time.Second { //TMP
-					t.Log("SLOW", time.Since(began), c.args) //TMP
-				} //TMP
 				if code != want || !regexp.MustCompile("(?s)"+c.cause).MatchString(output) {
 					t.Errorf("%s (as Kafka's script: %t): want exit code %d and %s, got %d and:\n%s", c.args, asKafka, want, c.cause, code, excerpt(output))
 				}

@@ -236,7 +236,7 @@ func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
 	const noCommit = " --command-property enable.auto.commit=FALSE"
 	s.reads("--group app --from-beginning"+noCommit, numberedLines(0, 40, 3))
 	s.run("consumer-perf-test --topic t --group app --num-records 10 --timeout 60000"+noCommit, "", "")
-	s.run("console-consumer --topic t --group app --command-property auto.offset.reset=none", "", "no committed offset")
+	s.exits(1, "console-consumer --topic t --group app --command-property auto.offset.reset=none", "", "no committed offset")
 	s.reads("--group app --command-property auto.offset.reset=by_duration:PT1H", numberedLines(0, 40, 3))
 	s.reads("--group app --command-property group.protocol=consumer", numberedLines(40, 100, 3))
 
