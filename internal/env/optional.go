@@ -53,6 +53,11 @@ type ReceiveBuffer interface {
 	LimitReceiveBuffer(bytes int64)
 }
 
+// HangupDetector is an accepted Conn that sees its peer's FIN or RST, also behind bytes that it has not read.
+type HangupDetector interface {
+	HasPeerClosed() bool
+}
+
 // Resetter is a Conn that can end with a TCP reset.
 type Resetter interface {
 	// Reset is Close, but the peer reads ECONNRESET and not EOF.

@@ -52,6 +52,17 @@ type Context struct {
 // A request that the node makes itself has a nil Context.
 func (c *Context) IsAbandoned() bool { return c != nil && c.Superseded != nil && c.Superseded.Load() }
 
+// PeerWatcher is a Conn that knows whether its client has closed it. Any goroutine may ask.
+type PeerWatcher interface {
+	HasPeerGone() bool
+}
+
+// HasClientGone reports whether the client has closed the connection on which it would get the response.
+func (c *Context) HasClientGone() bool {
+	conn, canTell := c.Conn.(PeerWatcher)
+	return canTell && conn.HasPeerGone()
+}
+
 // IsFromOttla reports whether the peer has named itself in ApiVersions as the nodes and tools of every release
 // do. With that it asks for the private tagged fields of responses (docs/formats.md).
 func (c *Context) IsFromOttla() bool { return c.ClientSoftwareName == "ottla" }

@@ -88,6 +88,8 @@ type request struct {
 	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
 	done      func(protocol.Response, error) // nil once called
 
+	endsWithClient bool // the client has asked for this itself, unlike for the creation of a topic on first use
+
 	highWatermark int64 // from the last response; see Forwarder
 }
 
@@ -103,7 +105,7 @@ func (m *Manager) Send(ctx *rpc.Context, req protocol.Request, version int16, do
 
 // Forward implements Forwarder.
 func (m *Manager) Forward(ctx *rpc.Context, req protocol.Request, done func(protocol.Response, int64, error)) {
-	r := &request{req: req, version: ctx.APIVersion, highWatermark: -1}
+	r := &request{req: req, version: ctx.APIVersion, highWatermark: -1, endsWithClient: true}
 	r.done = func(resp protocol.Response, err error) { done(resp, r.highWatermark, err) }
 	m.enqueue(ctx, r)
 }

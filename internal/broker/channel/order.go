@@ -15,6 +15,9 @@ import (
 // one change at a time until the controller has accepted one. A refusal does not count, because a controller denies
 // and validates requests before it asks whether it is active.
 
+// errClientGone ends a change that was still waiting for its turn, or for a controller, when its client gave up.
+var errClientGone = errors.New("the client has closed its connection")
+
 // changeQueue holds the forwarded changes that have not completed.
 type changeQueue struct {
 	requests []*request // in the order of their arrival
@@ -28,6 +31,10 @@ func (m *Manager) sendChanges() {
 	q := &m.changes
 	for m.knowsController() && q.sent < len(q.requests) && (q.isAccepting || (q.sent == 0 && m.retryTimer == nil)) {
 		r := q.requests[q.sent]
+		if r.endsWithClient && r.ctx.HasClientGone() {
+			m.finish(r, nil, errClientGone)
+			continue
+		}
 		q.sent++
 		m.attemptSend(r)
 	}
