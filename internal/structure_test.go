@@ -77,7 +77,7 @@ kerr, metadata, protocol, timeline, logging/logattr < controller/operation;
 controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
 controller/operation, metadata/acl < controller/acls;
 controller/operation, rpc < controller/quotas;
-controller/operation, config < topicpolicy < controller/configs, mirror, backup/restore, cli/partition, cli/topic;
+controller/operation, config < topicpolicy < controller/configs, mirror, mirror/source, backup/restore, cli/mirror, cli/partition, cli/topic, cli/configs, cli/health;
 controller/features, controller/topicname, config < controller/configs;
 controller/features, controller/placement, config < controller/cluster;
 controller/cluster, raft < controller/earlyfencing;
@@ -140,7 +140,7 @@ metadata/acl, uuid, env/task < backup/archive;
 backup/archive, record < backup/cut;
 backup/cut, mirror/source, metadata/mirrorledger < backup;
 backup/archive, mirror/source < backup/upkeep;
-backup/archive, protocol/mirrorapi, mirror/cutover, mirror/source, storage/space < backup/restore;
+backup/archive, metadata/mirrorledger, protocol/mirrorapi, mirror/cutover, mirror/source, storage/space < backup/restore;
 
 # one process
 image < telemetry < server;

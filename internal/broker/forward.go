@@ -9,11 +9,30 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
+// ToController hands a request on to the controller. It returns false for an API that controllers do not serve.
+type ToController = func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
+
 // Forward sends a client's request to the active controller, in the client's version, and relays
 // the response (KIP-590; Kafka's ForwardingManager). It is the handler of the APIs that only the
 // controller can serve. If no controller responds in time, the outcome is unknown and the client
 // gets REQUEST_TIMED_OUT.
 func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
+	if !b.lifecycle.ControllerLacksAuthorizer() {
+		b.forward(ctx, req, respond)
+		return
+	}
+	// The controller would let anybody delete topics, although this broker's file names an authorizer.
+	checkAndForward := b.withAuthorization(func(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool {
+		b.forward(ctx, req, respond)
+		return true
+	})
+	isServed := checkAndForward(ctx, req, respond)
+	if !isServed {
+		respond(ErrorResponse(req, kerr.UnsupportedVersion))
+	}
+}
+
+func (b *Broker) forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
 	b.controller.Forward(ctx, req, func(resp protocol.Response, highWatermark int64, err error) {
 		switch {
 		case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, kerr.UnsupportedVersion):

@@ -94,7 +94,7 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], isNewTopic, forwarded)
 			}
 			if errs[i] == nil {
-				errs[i] = c.state.configs.CheckPolicy(r, changes[i])
+				errs[i] = c.state.configs.CheckPolicy(r, changes[i], records, c.state.replication.TopicNames())
 			}
 			if errs[i] != nil {
 				changes[i] = nil

@@ -26,8 +26,9 @@ func (c *Controller) Mirror(_ *rpc.Context, req *protocol.MirrorRequest, respond
 		respond(mirrorapi.Response(mirrorapi.Empty{}, mirrorapi.Errorf(kerr.InvalidRequest, "a controller does not manage mirrors; send the request to a broker")))
 		return
 	}
-	written := mirrorledger.Written{DefaultReplicas: int(c.cfg.DefaultReplicationFactor)}
+	var written mirrorledger.Written
 	appendWrite(c, "writeMirror", noTimeout, func() (operation.Result[struct{}], error) {
+		written.DefaultReplicas = int(c.state.replication.ReplicationFactor())
 		records, err := c.mirrorRecords(&change)
 		if change.ValidateOnly {
 			records = nil
@@ -143,7 +144,7 @@ func (c *Controller) mirrorReplicas(t mirrorledger.TopicChange) int16 {
 		return t.ReplicationFactor
 	}
 	brokers := len(maps.Collect(c.state.cluster.Brokers()))
-	return max(t.ReplicationFactor, int16(min(int(c.cfg.DefaultReplicationFactor), brokers)))
+	return max(t.ReplicationFactor, int16(min(int(c.state.replication.ReplicationFactor()), brokers)))
 }
 
 // checkEnforcesMirrors refuses the registration of a broker that would accept writes to a mirror topic.

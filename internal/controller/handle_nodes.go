@@ -57,6 +57,7 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 
 	var transition cluster.Transition
 	brokerClock := req.Clock()
+	isOttla := ctx.IsFromOttla() || !brokerClock.IsZero()
 	reportsLogs := protocol.ReportsLogs(ctx.ClientID)
 	compute := operation.Sliced(func() (resp *protocol.BrokerHeartbeatResponse, steps operation.Steps, err error) {
 		c.state.replication.SetReportsLogs(broker, reportsLogs)
@@ -78,8 +79,14 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 				if !brokerClock.IsZero() {
 					resp.SetClusterTime(c.clocks.Exchange(c.env, c.cfg.NodeID, broker.ID, brokerClock))
 				}
-				if c.health.looksSick[broker.ID] && (ctx.IsFromOttla() || !brokerClock.IsZero()) {
+				if c.health.looksSick[broker.ID] && isOttla {
 					resp.SetSuspect()
+				}
+				if isOttla && !c.state.configs.KnowsFile(broker.ID) {
+					resp.SetWantsFile()
+				}
+				if !c.cfg.HasAuthorizer && c.state.configs.HasAuthorizer(broker.ID) {
+					resp.SetLacksAuthorizer()
 				}
 			}
 			respond(resp)

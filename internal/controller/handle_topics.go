@@ -97,18 +97,26 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 		}
 		respond(resp)
 	}
+	disabled := kerr.TopicDeletionDisabled
+	if ctx.APIVersion < 3 { // older clients do not know TOPIC_DELETION_DISABLED
+		disabled = kerr.InvalidRequest
+	}
 	if !c.cfg.DeleteTopicsEnabled {
-		if ctx.APIVersion < 3 { // older clients do not know TOPIC_DELETION_DISABLED
-			failAll(operation.Rejectf(kerr.InvalidRequest,
-				"topic deletion is disabled; set delete.topic.enable=true on the controllers"))
+		if ctx.APIVersion < 3 {
+			failAll(operation.Rejectf(disabled, "topic deletion is disabled; set delete.topic.enable=true on the controllers"))
 		} else {
-			failAll(operation.Reject(kerr.TopicDeletionDisabled))
+			failAll(operation.Reject(disabled))
 		}
 		return
 	}
 	clientQuota := newMutationQuota(ctx, strictDeleteTopicsVersion)
 	appendWrite(c, "deleteTopics", requestTimeout(req.TimeoutMs),
 		func() (operation.Result[*protocol.DeleteTopicsResponse], error) {
+			if broker, isOff := c.state.configs.TurnedOffBy("delete.topic.enable"); isOff {
+				return operation.Result[*protocol.DeleteTopicsResponse]{}, operation.Rejectf(disabled,
+					"the file of broker %d says delete.topic.enable=false; remove that line and restart the broker, "+
+						"or set delete.topic.enable=true on the controllers", broker)
+			}
 			return c.state.replication.DeleteTopics(requested, ctx.Principal, clientQuota.charge)
 		}, nil, func(resp *protocol.DeleteTopicsResponse, err error) {
 			if err != nil {

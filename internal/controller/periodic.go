@@ -47,6 +47,9 @@ func newPeriodicTasks(c *Controller) *periodicTasks {
 		return operation.Steps{operation.Append(noOpRecord)}, false
 	})
 	add("electPreferred", c.cfg.BalanceInterval, func() (operation.Steps, bool) {
+		if _, isOff := c.state.configs.TurnedOffBy("auto.leader.rebalance.enable"); isOff {
+			return nil, false
+		}
 		return c.state.replication.BalanceLeaders(), false
 	})
 	add("electUnclean", c.cfg.UncleanInterval, func() (operation.Steps, bool) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -65,6 +66,10 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 			"broker %d keeps its place in the ISRs until the silent brokers have returned or are fenced", req.BrokerId)
 	}
 
+	if pins := c.pinInherited(req); len(pins) > 0 {
+		return operation.Result[int64]{Records: pins, More: true}, nil
+	}
+
 	var records []metadata.Versioned
 	isNew := previous == nil || previous.IncarnationID != req.IncarnationId
 	if isNew {
@@ -76,11 +81,39 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 		}
 	}
 	record, epoch := brokers.RegisterBrokerRecord(req, c.nextOffset)
+	records = append(records, record)
+	if previous == nil && !c.state.replication.HasTopics() {
+		records = append(records, c.adoptMinISR(req)...)
+	}
 	if isNew {
 		c.logger.Info("Registered broker",
 			r.changes.Attrs("broker", req.BrokerId, "brokerEpoch", epoch, "reason", r.reason)...)
 	}
-	return operation.Result[int64]{Records: append(records, record), Response: epoch}, nil
+	return operation.Result[int64]{Records: records, Response: epoch}, nil
+}
+
+// pinInherited protects topics against a broker's changed file. Its records precede the registration, and the broker
+// deletes nothing before it has replayed that.
+func (c *Controller) pinInherited(req *protocol.BrokerRegistrationRequest) []metadata.Versioned {
+	limit := min(c.state.replication.SliceChanges, c.cfg.Limit.Records())
+	pins := c.state.configs.PinInherited(req.BrokerId, protocol.BrokerFileIn(req.UnknownTags), c.state.replication.TopicNames(), limit)
+	if len(pins) > 0 {
+		c.logger.Warn("Gave protected topics their inherited settings as their own, because a broker's new file would delete their records; "+
+			"to shorten such a topic, take it out of ottla.topic.protected.regex and change its setting",
+			"broker", req.BrokerId, "count", len(pins), "firstTopic", pins[0].Record.(*metadata.ConfigRecord).ResourceName,
+			"firstSetting", configs.Describe(pins[:1])[0])
+	}
+	return pins
+}
+
+// adoptMinISR lets the min.insync.replicas in a broker's file count in a new cluster.
+func (c *Controller) adoptMinISR(req *protocol.BrokerRegistrationRequest) []metadata.Versioned {
+	records := c.state.configs.AdoptMinISR(protocol.BrokerFileIn(req.UnknownTags))
+	if len(records) > 0 {
+		c.logger.Info("Changed settings", "resource", "all brokers", "settings", configs.Describe(records)[0],
+			"reason", fmt.Sprintf("the file of broker %d says so, and this controller's file says nothing", req.BrokerId))
+	}
+	return records
 }
 
 // hasCompleteLogs reports whether the broker has all records of its previous incarnation, which is nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // The values of replay's inSnapshot parameter.
@@ -31,9 +32,11 @@ func (c *Controller) replay(rec metadata.Record, offset int64, inSnapshot bool) 
 	s := c.state
 	switch r := rec.(type) {
 	case *metadata.RegisterBrokerRecord:
+		s.configs.ReplayBrokerFile(r.BrokerId, protocol.BrokerFileIn(r.UnknownTags))
 		return s.cluster.ReplayRegisterBroker(r, offset)
 	case *metadata.UnregisterBrokerRecord:
 		c.earlyFencing.Forget(r.BrokerId)
+		s.configs.ForgetBrokerFile(r.BrokerId)
 		return s.cluster.ReplayUnregisterBroker(r)
 	case *metadata.FenceBrokerRecord:
 		return s.cluster.ReplayFenceBroker(r)

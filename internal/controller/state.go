@@ -59,6 +59,7 @@ func (c *Controller) newState() *state {
 	s.quotas.Limit = c.cfg.Limit
 	s.scram = credentials.NewScram(c.logger, r)
 	s.tokens = credentials.NewTokens(c.logger, r, c.cfg.Tokens, c.env.Now, c.newID)
+	s.tokens.Decide = s.configs.Decide
 	return s
 }
 

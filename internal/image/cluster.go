@@ -8,6 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -47,6 +48,7 @@ type Broker struct {
 	IsMigratingZkBroker  bool // only in logs that a 3.x controller wrote
 	Directories          []uuid.UUID
 	CordonedDirs         []uuid.UUID // directories that take no new replicas; nil if the broker never reported them
+	File                 string      // the value of protocol.BrokerFileTag, which only the controller reads
 }
 
 // HasOnlineDirectory reports whether a replica's directory is online. A directory that is not known yet
@@ -170,7 +172,7 @@ func (d *clusterDelta) registerBroker(r *metadata.RegisterBrokerRecord) {
 	b := &Broker{
 		ID: r.BrokerId, Epoch: r.BrokerEpoch, IncarnationID: r.IncarnationId, Rack: r.Rack, Fenced: r.Fenced,
 		InControlledShutdown: r.InControlledShutdown, IsMigratingZkBroker: r.IsMigratingZkBroker,
-		Directories: nilIfEmpty(r.LogDirs), CordonedDirs: r.CordonedLogDirs,
+		Directories: nilIfEmpty(r.LogDirs), CordonedDirs: r.CordonedLogDirs, File: protocol.BrokerFileIn(r.UnknownTags),
 	}
 	for _, e := range r.EndPoints {
 		b.Endpoints = append(b.Endpoints, Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol})

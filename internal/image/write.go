@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -122,7 +123,7 @@ func (r *recordWriter) writeCluster(c *Cluster) {
 	for b := range c.Brokers() {
 		rec := &metadata.RegisterBrokerRecord{
 			BrokerId: b.ID, IncarnationId: b.IncarnationID, BrokerEpoch: b.Epoch, Rack: b.Rack, Fenced: b.Fenced,
-			InControlledShutdown: b.InControlledShutdown,
+			InControlledShutdown: b.InControlledShutdown, UnknownTags: protocol.WithBrokerFile(nil, b.File),
 		}
 		for _, e := range b.Endpoints {
 			rec.EndPoints = append(rec.EndPoints, metadata.RegisterBrokerRecordBrokerEndpoint{

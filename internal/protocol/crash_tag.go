@@ -15,6 +15,7 @@ const crashTag = 20342
 func (m *BrokerRegistrationRequest) SetCrashed() {
 	if !m.HasCrashed() {
 		m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: crashTag})
+		slices.SortFunc(m.UnknownTags, func(a, b wire.Tag) int { return a.Number - b.Number }) // the encoding's order
 	}
 }
 

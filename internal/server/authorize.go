@@ -38,15 +38,14 @@ func (x *fetchCall[T]) handleAuthorized(req protocol.Request, _ func(protocol.Re
 	x.h.fn(x.target, &x.ctx, req.(*protocol.FetchRequest), x.respond)
 }
 
-// ToController hands a request to the controller in this process. It returns false if the
-// controller has no handler for it.
-type ToController = func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
+// ToController hands a request to a controller. It returns false if the controller has no handler for it.
+type ToController = broker.ToController
 
 // WithAuthorization wraps send with the authorization checks of the controller listener. Two paths
 // reach the controller without passing through that listener's dispatch table: requests inside an
 // Envelope, and requests that the broker of a combined node forwards within the process. The
 // requests that this broker makes for itself have no Authorizer in their context, and are not
-// checked.
+// checked. A broker also runs these checks in place of a controller that has no authorizer.
 func WithAuthorization(send ToController) ToController {
 	checks := map[int16]*authz.Check{}
 	for _, r := range apis {

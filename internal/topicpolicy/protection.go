@@ -13,6 +13,8 @@ import (
 type Change struct {
 	Key      string
 	Old, New *string
+	// Inherited has the value that each broker uses if the topic has none of its own. See DefaultChange.
+	Inherited []*string
 }
 
 // CheckDeleteTopic refuses the deletion of a protected topic.
@@ -73,6 +75,8 @@ func (c Change) harm() string {
 	switch {
 	case !isRetention && c.Key != "cleanup.policy" && c.Key != tiered:
 		return ""
+	case c.New == nil && c.inheritsSame():
+		return ""
 	case c.New == nil:
 		return fmt.Sprintf("%s=%.40s cannot be removed", c.Key, *c.Old)
 	case isRetention && (config.IsForEver(c.Key, *c.New) || c.raises()):
@@ -81,8 +85,10 @@ func (c Change) harm() string {
 		return fmt.Sprintf("%s cannot change from %.40s to %.40s", c.Key, *c.Old, *c.New)
 	case c.Key == tiered && strings.EqualFold(config.Trim(*c.New), "false"): // no broker has another default
 		return ""
+	case c.keepsInherited():
+		return ""
 	}
-	return fmt.Sprintf("%s=%.40s cannot replace the default that it inherits", c.Key, *c.New)
+	return fmt.Sprintf("%s=%.40s cannot replace the default that it inherits%s", c.Key, *c.New, c.describeInherited())
 }
 
 // raises reports whether the topic has a retention of its own, and the new one is at least as large.

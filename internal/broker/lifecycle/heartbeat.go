@@ -78,6 +78,7 @@ func (m *Manager) sendRegistration() {
 	req.BrokerId, req.ClusterId, req.IncarnationId, req.Rack = m.id, m.clusterID, m.incarnation, m.rack
 	req.PreviousBrokerEpoch = m.previousEpoch
 	req.SetEnforcesMirrors()
+	req.UnknownTags = protocol.WithBrokerFile(req.UnknownTags, m.file)
 	for _, dir := range m.logDirs {
 		if _, failed := m.failedDirsAcked[dir]; !failed {
 			req.LogDirs = append(req.LogDirs, dir)
@@ -147,10 +148,28 @@ func (m *Manager) sendHeartbeat() {
 			for _, dir := range reportedDirs {
 				m.failedDirsAcked[dir] = true
 			}
+			m.noteController(r)
 			m.onHeartbeat(r)
 		}
 	})
 }
+
+// noteController takes from a heartbeat's response what the active controller makes of this broker's file.
+func (m *Manager) noteController(r *protocol.BrokerHeartbeatResponse) {
+	// Kafka's controllers and those of earlier releases register a broker without its file. A second registration
+	// of the same process keeps the broker's epoch and its partitions.
+	if r.WantsFile() && m.state == Running {
+		m.registered = false
+	}
+	didLack := m.controllerLacksAuthorizer.Swap(r.LacksAuthorizer())
+	if r.LacksAuthorizer() && !didLack {
+		m.env.Logger().Warn("The active controller has no authorizer, so no ACL can be created, and this broker checks what it forwards; " +
+			"set authorizer.class.name and super.users on the controllers too")
+	}
+}
+
+// ControllerLacksAuthorizer reports whether this broker has an authorizer, and the active controller has none.
+func (m *Manager) ControllerLacksAuthorizer() bool { return m.controllerLacksAuthorizer.Load() }
 
 // lostRegistration reports whether a heartbeat error means that the broker must register again.
 func (m *Manager) lostRegistration(code int16) bool {

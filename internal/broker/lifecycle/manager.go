@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -108,6 +109,7 @@ type Manager struct {
 	clusterID     string
 	incarnation   uuid.UUID
 	previousEpoch int64
+	file          string // see configs.EncodeFile
 	rack          *string
 	endpoints     []image.Endpoint
 	logDirs       []uuid.UUID // sorted
@@ -153,6 +155,8 @@ type Manager struct {
 	silenceTimer        env.Timer   // runs stopIfControllerSilent
 	onRunning           func(error) // nil once called
 	onStopped           []func()
+
+	controllerLacksAuthorizer atomic.Bool
 }
 
 // New returns a Manager in state NotRunning.
@@ -162,7 +166,7 @@ func New(o Options) *Manager {
 		env: o.Env, queue: o.Env.NewQueue("broker-lifecycle"), channel: o.Channel,
 		id: id, clusterID: o.ClusterID, incarnation: o.IncarnationID, previousEpoch: -1, onRegistered: o.OnRegistered,
 		endpoints: o.Advertised, logDirs: slices.Clone(o.LogDirs), cordonedDirs: o.CordonedLogDirs,
-		loadedImage: o.LoadedImage, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
+		loadedImage: o.LoadedImage, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault, file: configs.EncodeFile(o.Config),
 
 		failedDirsAcked:     map[uuid.UUID]bool{},
 		features:            metadata.Supported(o.Config.Bool("unstable.feature.versions.enable")),

@@ -105,6 +105,7 @@ func (m *Manager) RegisterBrokerRecord(req *protocol.BrokerRegistrationRequest,
 	version := m.features.MetadataVersion()
 	rec := metadata.NewRegisterBrokerRecord()
 	rec.BrokerId, rec.BrokerEpoch, rec.IncarnationId, rec.Rack = req.BrokerId, newEpoch, req.IncarnationId, req.Rack
+	rec.UnknownTags = protocol.WithBrokerFile(nil, protocol.BrokerFileIn(req.UnknownTags))
 	for _, l := range req.Listeners {
 		rec.EndPoints = append(rec.EndPoints, metadata.RegisterBrokerRecordBrokerEndpoint{
 			Name: l.Name, Host: l.Host, Port: l.Port, SecurityProtocol: l.SecurityProtocol,

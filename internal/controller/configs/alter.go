@@ -151,7 +151,7 @@ func (m *Manager) Replace(res Resource, alterations []Alteration, forwarded bool
 	}
 	if settings, ok := m.byResource.Get(res); ok {
 		for key := range settings.All() {
-			if !listed[key] {
+			if !listed[key] && !outlivesReplace(res, key) {
 				unlistedDeletions = append(unlistedDeletions, Record(res, key, "", false))
 			}
 		}
@@ -205,8 +205,8 @@ func (m *Manager) PrepareForELR() []metadata.Versioned {
 	return records
 }
 
-// ClusterMinISRRecord returns a record that makes this controller's static min.insync.replicas the
-// cluster-wide value.
+// ClusterMinISRRecord returns a record that makes the min.insync.replicas of this controller's file,
+// or else of the brokers' files, the cluster-wide value.
 func (m *Manager) ClusterMinISRRecord() metadata.Versioned {
-	return Record(Resource{Broker, ClusterDefault}, minISRKey, m.node.String(minISRKey), true)
+	return Record(Resource{Broker, ClusterDefault}, minISRKey, m.staticMinISR(), true)
 }

@@ -90,6 +90,9 @@ type Manager struct {
 	policy      topicpolicy.Cache
 
 	byResource timeline.Map[Resource, timeline.Map[string, string]] // no entry for a resource without settings
+
+	files  timeline.Map[int32, brokerFile] // of all registered brokers
+	chosen *timeline.Value[brokerFile]     // see chooseFromFiles
 }
 
 // New returns a manager without settings. checkExists rejects changes to a topic or node that does
@@ -99,6 +102,7 @@ func New(logger *slog.Logger, registry *timeline.Registry, node *config.Node, no
 	return &Manager{
 		logger: logger, registry: registry, node: node, nodeID: nodeID, features: f, checkExists: checkExists,
 		byResource: timeline.NewMap[Resource, timeline.Map[string, string]](registry, compareResource),
+		files:      timeline.NewOrderedMap[int32, brokerFile](registry), chosen: timeline.NewValue[brokerFile](registry, nil),
 	}
 }
 

@@ -85,10 +85,7 @@ func (m *Manager) effective(def *config.Def, override func(key string) (string, 
 	}{
 		{func(key string) (string, bool) { return m.brokerValue(thisNode, key) }, sourceDynamicBroker},
 		{func(key string) (string, bool) { return m.brokerValue(allBrokers, key) }, sourceClusterDefault},
-		{func(key string) (string, bool) {
-			e, ok := m.node.Given(key)
-			return e.Value, ok
-		}, sourceStatic},
+		{m.static, sourceStatic},
 	} {
 		for _, synonym := range synonyms {
 			if v, ok := layer.get(synonym.NodeKey); ok {
@@ -111,7 +108,12 @@ func (m *Manager) brokerValue(res Resource, key string) (string, bool) {
 	if !ok {
 		return "", false
 	}
+	return v, m.isApplied(key, v)
+}
+
+// isApplied reports whether brokers apply a value as a dynamic setting.
+func (m *Manager) isApplied(key, value string) bool {
 	def := config.Lookup(config.ScopeNode, key)
-	canonical, err := def.Parse(v)
-	return v, err == nil && m.node.WhyIgnored(key, canonical) == nil && def.Dynamic != config.ReadOnly
+	canonical, err := def.Parse(value)
+	return err == nil && m.node.WhyIgnored(key, canonical) == nil && def.Dynamic != config.ReadOnly
 }

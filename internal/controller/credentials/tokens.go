@@ -39,6 +39,9 @@ func TokenHMAC(secret, id string) []byte {
 // stores a token's id, while requests identify the token by its HMAC. Timestamps are Unix
 // milliseconds.
 type Tokens struct {
+	// Decide returns the value of a setting, which the brokers' files can give. own is that of TokenConfig.
+	Decide func(key string, own int64) int64
+
 	logger *slog.Logger
 	config TokenConfig
 	now    func() time.Time
@@ -51,6 +54,7 @@ type Tokens struct {
 func NewTokens(logger *slog.Logger, registry *timeline.Registry, cfg TokenConfig, now func() time.Time,
 	newID func() uuid.UUID) *Tokens {
 	return &Tokens{
+		Decide: func(_ string, own int64) int64 { return own },
 		logger: logger, config: cfg, now: now, newID: newID,
 		byID:   timeline.NewOrderedMap[string, *metadata.DelegationTokenRecord](registry),
 		byHMAC: timeline.NewOrderedMap[string, string](registry),
@@ -84,7 +88,7 @@ func (t *Tokens) Create(req *protocol.CreateDelegationTokenRequest, owner, reque
 	if err := t.checkEnabled(version); err != nil {
 		return nil, err
 	}
-	lifetime := t.config.MaxLifetimeMs
+	lifetime := t.Decide("delegation.token.max.lifetime.ms", t.config.MaxLifetimeMs)
 	if req.MaxLifetimeMs > 0 {
 		lifetime = min(lifetime, req.MaxLifetimeMs)
 	}
@@ -103,7 +107,7 @@ func (t *Tokens) Create(req *protocol.CreateDelegationTokenRequest, owner, reque
 	now := t.nowMillis()
 	r.TokenId = t.newID().String()
 	r.IssueTimestamp, r.MaxTimestamp = now, duration.AddMillis(now, lifetime)
-	r.ExpirationTimestamp = min(r.MaxTimestamp, duration.AddMillis(now, t.config.RenewPeriodMs))
+	r.ExpirationTimestamp = min(r.MaxTimestamp, duration.AddMillis(now, t.renewPeriodMs()))
 	t.logger.Info("Created delegation token", "tokenId", r.TokenId, "owner", owner, "principal", requester)
 	return r, nil
 }
@@ -125,7 +129,7 @@ func (t *Tokens) Renew(req *protocol.RenewDelegationTokenRequest, principal stri
 	if err := checkRenewer(r, principal); err != nil {
 		return operation.Result[int64]{}, err
 	}
-	period := t.config.RenewPeriodMs
+	period := t.renewPeriodMs()
 	if req.RenewPeriodMs > 0 {
 		period = min(period, req.RenewPeriodMs)
 	}
@@ -221,4 +225,8 @@ func removalRecord(id string) metadata.Versioned {
 	r := metadata.NewRemoveDelegationTokenRecord()
 	r.TokenId = id
 	return metadata.Versioned{Record: r}
+}
+
+func (t *Tokens) renewPeriodMs() int64 {
+	return t.Decide("delegation.token.expiry.time.ms", t.config.RenewPeriodMs)
 }

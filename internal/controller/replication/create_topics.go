@@ -39,7 +39,7 @@ func (m *Manager) CreateTopics(req *protocol.CreateTopicsRequest, principal stri
 		case len(t.Assignments) > 0:
 			total += int64(len(t.Assignments))
 		case t.NumPartitions == -1:
-			total += int64(m.DefaultPartitions)
+			total += int64(m.partitionCount())
 		case t.NumPartitions > 0:
 			total += int64(t.NumPartitions)
 		}
@@ -219,10 +219,10 @@ func (m *Manager) newPartitions(t *creatableTopic) ([]*partition, error) {
 	}
 	count, factor := t.NumPartitions, t.ReplicationFactor
 	if count == -1 {
-		count = m.DefaultPartitions
+		count = m.partitionCount()
 	}
 	if factor == -1 {
-		factor = m.DefaultReplicationFactor
+		factor = m.ReplicationFactor()
 	}
 	return m.placePartitions(t.Name, int(count), int(factor))
 }

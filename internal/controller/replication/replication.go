@@ -112,6 +112,30 @@ func New(logger *slog.Logger, r *timeline.Registry, cfg Config, f *features.Mana
 // Topics iterates over the topics in the order of their ids.
 func (m *Manager) Topics() iter.Seq2[uuid.UUID, *Topic] { return m.topics.All() }
 
+// TopicNames iterates over the names of all topics.
+func (m *Manager) TopicNames() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for name := range m.idsByName.All() {
+			if !yield(name) {
+				return
+			}
+		}
+	}
+}
+
+// HasTopics reports whether the cluster has any topic.
+func (m *Manager) HasTopics() bool { return m.topics.Len() > 0 }
+
+// ReplicationFactor returns the replication factor of a topic whose creator names none.
+func (m *Manager) ReplicationFactor() int16 {
+	return int16(m.configs.Decide("default.replication.factor", int64(m.DefaultReplicationFactor)))
+}
+
+// partitionCount returns the number of partitions of a topic whose creator names none.
+func (m *Manager) partitionCount() int32 {
+	return int32(m.configs.Decide("num.partitions", int64(m.DefaultPartitions)))
+}
+
 // TopicByName returns the named topic, or nil if it does not exist.
 func (m *Manager) TopicByName(name string) *Topic {
 	id, ok := m.idsByName.Get(name)

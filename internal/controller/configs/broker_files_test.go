@@ -1,0 +1,130 @@
+package configs
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/timeline"
+)
+
+// withFiles returns the manager of a controller whose file has a line, after brokers 1, 2, … have registered.
+func withFiles(t *testing.T, ownLine string, files ...string) *Manager {
+	t.Helper()
+	node, err := config.Load("controller.properties", []byte("process.roles=controller\nnode.id=100\nlisteners=CONTROLLER://localhost:9093\n"+
+		"controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=localhost:9093\n"+ownLine))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := New(slog.New(slog.DiscardHandler), timeline.NewRegistry(), node, 100, nil, nil)
+	for i, file := range files {
+		m.ReplayBrokerFile(int32(i+1), file)
+	}
+	return m
+}
+
+func (m *Manager) store(res Resource, key, value string) {
+	m.Replay(Record(res, key, value, true).Record.(*metadata.ConfigRecord))
+}
+
+func TestUncleanElectionsNeedEveryBrokersFile(t *testing.T) {
+	const on = `{"unclean.leader.election.enable": "TRUE"}`
+	for _, c := range []struct {
+		own   string
+		files []string
+		want  bool
+	}{
+		{"", []string{on, on}, true},
+		{"", []string{on, "{}"}, false},
+		{"", []string{on, ""}, false},
+		{"", nil, false},
+		{"unclean.leader.election.enable=false", []string{on}, false},
+	} {
+		if got := withFiles(t, c.own, c.files...).UncleanElectionEnabled("t"); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestTheSafestFileCountsUntilItsBrokerIsUnregistered(t *testing.T) {
+	const lifetime, factor = "delegation.token.max.lifetime.ms", "default.replication.factor"
+	m := withFiles(t, "", `{"`+lifetime+`": "900", "`+factor+`": "10"}`, `{"`+lifetime+`": "1000", "`+factor+`": "3"}`)
+	if got := []int64{m.Decide(lifetime, 5), m.Decide(factor, 1)}; !slices.Equal(got, []int64{900, 10}) {
+		t.Errorf("with both brokers: %v", got)
+	}
+	m.ForgetBrokerFile(1)
+	if got := []int64{m.Decide(lifetime, 5), m.Decide(factor, 1)}; !slices.Equal(got, []int64{1000, 3}) {
+		t.Errorf("with broker 2: %v", got)
+	}
+}
+
+func TestOnlyANewClustersMinISRIsRaised(t *testing.T) {
+	const two, three = `{"min.insync.replicas": "2"}`, `{"min.insync.replicas": "3"}`
+	for name, c := range map[string]struct {
+		own, stored, file string
+		earlier           []string
+		isRaised          bool
+	}{
+		"the first broker":           {"", "1", two, nil, true},
+		"a higher value":             {"", "2", three, []string{two}, true},
+		"a lower value":              {"", "3", two, []string{three}, false},
+		"the controller's own value": {"min.insync.replicas=1", "1", two, nil, false},
+		"a value set since":          {"", "1", two, []string{two}, false},
+		"an earlier release":         {"", "1", two, []string{""}, false},
+		"no cluster-wide value":      {"", "", two, nil, false},
+	} {
+		m := withFiles(t, c.own, c.earlier...)
+		if c.stored != "" {
+			m.store(Resource{Broker, ClusterDefault}, minISRKey, c.stored)
+		}
+		if records := m.AdoptMinISR(c.file); (len(records) > 0) != c.isRaised {
+			t.Errorf("%s: got %v", name, Describe(records))
+		}
+	}
+}
+
+func TestProtectionHoldsAgainstDefaults(t *testing.T) {
+	const hour, unknown = `{"log.retention.hours": "1"}`, ""
+	all, first, orders := Resource{Broker, ClusterDefault}, Resource{Broker, "1"}, Resource{Topic, "orders"}
+	for name, c := range map[string]struct {
+		files     []string
+		storedIn  Resource
+		stored    string
+		res       Resource
+		change    string // a key alone is a removal
+		isAllowed bool
+	}{
+		"a lower default":              {files: []string{"{}"}, res: all, change: "log.retention.ms=1000"},
+		"on one broker":                {files: []string{"{}"}, res: first, change: "log.retention.bytes=1000"},
+		"another policy":               {files: []string{"{}"}, res: all, change: "log.cleanup.policy=compact"},
+		"above the files":              {files: []string{hour, hour}, res: all, change: "log.retention.ms=3600001", isAllowed: true},
+		"above only one file":          {files: []string{hour, "{}"}, res: all, change: "log.retention.ms=3600001"},
+		"beside an unknown file":       {files: []string{hour, unknown}, res: all, change: "log.retention.ms=3600001"},
+		"unlimited":                    {files: []string{unknown}, res: all, change: "log.retention.ms=-1", isAllowed: true},
+		"another setting":              {files: []string{unknown}, res: all, change: "log.cleaner.threads=2", isAllowed: true},
+		"back to a shorter file":       {[]string{hour}, all, "log.retention.ms=7200000", all, "log.retention.ms", false},
+		"back to an unknown file":      {[]string{unknown}, all, "log.retention.ms=1000", all, "log.retention.ms", false},
+		"back to a longer file":        {[]string{hour}, all, "log.retention.ms=1000", all, "log.retention.ms", true},
+		"the topic has its own":        {[]string{"{}"}, orders, "retention.ms=5000", all, "log.retention.ms=1000", true},
+		"the topic is only compacted":  {[]string{"{}"}, orders, "cleanup.policy=compact", all, "log.retention.ms=1000", true},
+		"writing the inherited value":  {files: []string{"{}"}, res: orders, change: "cleanup.policy=delete", isAllowed: true},
+		"writing it beside Kafka":      {files: []string{"{}", unknown}, res: orders, change: "cleanup.policy=delete"},
+		"writing what one file denies": {files: []string{"{}", `{"log.cleanup.policy": "compact"}`}, res: orders, change: "cleanup.policy=delete"},
+		"removing the same value":      {[]string{hour}, orders, "retention.ms=3600000", orders, "retention.ms", true},
+		"removing another value":       {[]string{hour}, orders, "retention.ms=3600001", orders, "retention.ms", false},
+	} {
+		m := withFiles(t, "", c.files...)
+		m.store(all, config.ProtectedTopicsKey, "orders")
+		if key, value, isSet := strings.Cut(c.stored, "="); isSet {
+			m.store(c.storedIn, key, value)
+		}
+		key, value, isSet := strings.Cut(c.change, "=")
+		err := m.CheckPolicy(c.res, []metadata.Versioned{Record(c.res, key, value, isSet)}, nil, slices.Values([]string{"logs", "orders"}))
+		if (err == nil) != c.isAllowed {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package requests
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/poll"
+)
+
+// withDedicatedController starts a controller and two brokers, whose files have different settings.
+func withDedicatedController(t *testing.T, ofController []string, ofBrokers ...string) (controller, broker *node) {
+	t.Parallel()
+	if *kafka {
+		t.Skip("Kafka's controller reads only its own file")
+	}
+	controllers, brokers := servertest.Nodes(t, 1, 2)
+	controllers[0].Set(t, ofController...)
+	controller = run(t, controllers[0])
+	for _, b := range brokers {
+		b.Set(t, ofBrokers...)
+		broker = run(t, b)
+	}
+	return controller, broker
+}
+
+// expectTool repeats a command line until its output has a text.
+func (n *node) expectTool(line, text string) {
+	n.t.Helper()
+	poll.UntilSuccess(n.t, patience, line, func() error {
+		out, err := servertest.Ottla(n.t, append(strings.Fields(line), "--bootstrap-server", n.Bootstrap)...)
+		if all := fmt.Sprintf("%s%v", out, err); !strings.Contains(all, text) {
+			return fmt.Errorf("the output lacks %q:\n%s", text, all)
+		}
+		return nil
+	})
+}
+
+func TestBrokersFilesCountAtTheController(t *testing.T) {
+	controller, broker := withDedicatedController(t, []string{"metadata.log.max.record.bytes.between.snapshots=1"},
+		"min.insync.replicas=2", "default.replication.factor=2", "num.partitions=3", "delete.topic.enable=false")
+	broker.expectTool("topics --create --topic before", "Created")
+	controller.Stop(t)
+	controller.Start(t) // from a snapshot, and no broker registers again
+	broker.expectTool("topics --create --topic after", "Created")
+	for _, topic := range []string{"before", "after"} {
+		broker.expectTool("topics --describe --topic "+topic, "PartitionCount: 3\tReplicationFactor: 2\tConfigs: min.insync.replicas=2")
+		broker.expectTool("topics --delete --topic "+topic, "the file of broker 1 says delete.topic.enable=false")
+	}
+}
+
+func TestTheControllersFileWins(t *testing.T) {
+	_, broker := withDedicatedController(t, []string{"min.insync.replicas=1", "default.replication.factor=1", "delete.topic.enable=true"},
+		"min.insync.replicas=2", "default.replication.factor=2", "delete.topic.enable=false")
+	broker.expectTool("topics --create --topic t", "Created")
+	broker.expectTool("topics --describe --topic t", "ReplicationFactor: 1\tConfigs: min.insync.replicas=1")
+	broker.expectTool("topics --delete --topic t", "<nil>")
+}
+
+func TestABrokerAuthorizesForAControllerWithoutAuthorizer(t *testing.T) {
+	_, broker := withDedicatedController(t, nil, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	broker.expectTool("topics --create --topic t", "uthoriz")
+	broker.expectTool("configs --alter --user eve --add-config SCRAM-SHA-256=[password=secret]", "uthoriz")
+}
+
+func TestAProtectedTopicOutlivesAShorterRetentionInTheFile(t *testing.T) {
+	_, broker := withDedicatedController(t, nil, "log.retention.hours=48")
+	broker.expectTool("topics --create --topic kept", "Created")
+	broker.expectTool("topics --create --topic other", "Created")
+	broker.expectTool("configs --alter --broker-defaults --add-config ottla.topic.protected.regex=kept", "Completed")
+	broker.Kill()
+	broker.Set(t, "log.retention.ms=1000")
+	broker.Start(t)
+	broker.expectTool("configs --describe --topic kept", "retention.ms=172800000")
+	broker.expectTool("configs --describe --topic other", "are:\n<nil>")
+}
+
+func setRetention(topic, ms string) *protocol.IncrementalAlterConfigsRequest {
+	return &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+		ResourceType: configs.Topic, ResourceName: topic,
+		Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: "retention.ms", Value: &ms}},
+	}}}
+}
+
+// The record behind the change shows when the broker has read the whole connection.
+func TestAChangeWhoseClientHasGoneDoesNotStart(t *testing.T) {
+	controller, broker := withDedicatedController(t, nil)
+	broker.expectTool("topics --create --topic t --replica-assignment 2 --config retention.ms=7777777", "Created")
+	controller.Signal(syscall.SIGSTOP)
+	gone := broker.dial()
+	gone.send(1, setRetention("t", "7777777")) // which holds the connection's later requests back
+	gone.send(1, setRetention("t", "1000"))
+	gone.send(9, produceRequest(0, "t", 0, batch(1)))
+	gone.Close()
+	controller.Signal(syscall.SIGCONT)
+	poll.UntilSuccess(t, time.Minute, "the record arrives", func() error {
+		out, err := servertest.Ottla(t, "get-offsets", "--topic", "t", "--bootstrap-server", broker.Bootstrap)
+		if !strings.Contains(out, "t:0:1") {
+			return fmt.Errorf("the offsets are %q (%w)", out, err)
+		}
+		return nil
+	})
+	if strings.Contains(controller.Log(), "retention.ms=1000") {
+		t.Error("the controller has made the change")
+	}
+	broker.expectTool("topics --describe --topic t", "retention.ms=7777777")
+}
