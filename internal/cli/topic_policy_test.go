@@ -80,7 +80,7 @@ func TestTheGuideProtectsTopics(t *testing.T) {
 	r.write("rules.properties", rules)
 	r.write("all.json", `{"partitions": [{"topic": "orders", "partition": 0, "offset": -1}]}`)
 	r.expect("ottla configs --alter --broker-defaults --add-config ottla.topic.protected.regex=audit-*", "for any text, write .*")
-	if r.try(`ottla configs --alter --broker-defaults --add-config ottla.topic.protected.regex=audit-.*|log\d*`, "Warning") == nil {
+	if r.try(`ottla configs --alter --broker-defaults --add-config ottla.topic.protected.regex=audit-.*|log\d*`, "for any text") == nil {
 		t.Error("a pattern without a wildcard has drawn the warning")
 	}
 	r.expect(protect, "Completed")

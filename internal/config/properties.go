@@ -69,6 +69,9 @@ func parseProperties(file string, data []byte, encoding properties.Encoding) ([]
 		}
 		for _, k := range p.Keys() {
 			v, _ := p.Get(k)
+			if err := checkPatternEscapes(k, l.text); err != nil {
+				problems = append(problems, &problem{at: Entry{File: file, Line: l.number}, err: err})
+			}
 			entries = append(entries, Entry{Key: k, Value: v, File: file, Line: l.number})
 		}
 	}

@@ -65,6 +65,35 @@ func (n *Node) dropTopicPolicy() {
 	}
 }
 
+// checkPatternEscapes fails if a line of a properties file would lose a backslash of a pattern. For example,
+// ledger-v\d+ would become ledger-vd+, which is valid and protects nothing.
+func checkPatternEscapes(key string, line []byte) error {
+	if !isTopicPolicyKey(key) || !strings.HasSuffix(key, ".regex") {
+		return nil
+	}
+	const meant = `\:=#! u` // the escapes that Java's Properties.store writes
+	for i := 0; i+1 < len(line); i++ {
+		if line[i] != '\\' {
+			continue
+		}
+		i++
+		if strings.IndexByte(meant, line[i]) < 0 {
+			return fmt.Errorf(`%s: a properties file drops the backslash of \%c, which changes the pattern; write \\%[2]c`, key, line[i])
+		}
+	}
+	return nil
+}
+
+// TopicPolicyInFile returns the entries of the node's file that name one of TopicPolicyKeys, where they have no effect.
+func (n *Node) TopicPolicyInFile() (entries []Entry) {
+	for _, p := range n.dropped {
+		if isTopicPolicyKey(p.at.Key) && Trim(p.at.Value) != "" {
+			entries = append(entries, p.at)
+		}
+	}
+	return entries
+}
+
 // checkTopicPattern returns the problem with a pattern of topic names, or nothing. A pattern such
 // as "orders,payments" is valid RE2, but would silently match no topic.
 func checkTopicPattern(expression string) string {

@@ -26,6 +26,7 @@ func checkStart(e env.Env, cfg *config.Node) error {
 		security.CheckClientAuth(cfg, stored),
 		checkDefaultDenial(cfg),
 		checkPolicyClasses(cfg),
+		checkTopicPolicy(cfg),
 	)
 }
 
@@ -54,6 +55,17 @@ func checkPolicyClasses(cfg *config.Node) error {
 			problems = append(problems, fmt.Errorf("%s: %s is %s, but Ottla cannot load Java classes, so it would accept what the policy rejects. "+
 				"Restate the rules with %s, or with ACLs, and remove the setting", cfg.Where(policy.key), policy.key, class, policy.replacement))
 		}
+	}
+	return errors.Join(problems...)
+}
+
+// checkTopicPolicy fails if the file protects topics or has rules for them, which only the cluster's settings can.
+func checkTopicPolicy(cfg *config.Node) error {
+	var problems []error
+	for _, e := range cfg.TopicPolicyInFile() {
+		problems = append(problems, fmt.Errorf("%s: %s would have no effect, because it counts only as a setting of the whole cluster. "+
+			"Remove the line, start the node, and run: ottla configs --alter --broker-defaults --add-config-file FILE, with that line in FILE",
+			e.Where(), e.Key))
 	}
 	return errors.Join(problems...)
 }

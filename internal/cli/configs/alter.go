@@ -54,6 +54,9 @@ func (t *configs) alter(ctx context.Context) error {
 	} else {
 		fmt.Fprintf(t.Out, "Completed updating config for %s %s.\n", singular(t.types[0]), t.names[0])
 	}
+	if pattern := added[config.ProtectedTopicsKey]; pattern != "" {
+		t.showProtected(ctx, pattern)
+	}
 	return nil
 }
 

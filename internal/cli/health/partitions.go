@@ -42,6 +42,9 @@ func (s *Survey) readPartitions(ctx context.Context, source *visit, hasControlle
 	if len(l.topicsWith(isShort)) > 0 {
 		s.HasUnknownMoves = !hasController || l.addMoves(ctx, client) != nil
 	}
+	if source.showsSettings && source.Report != nil {
+		s.checkProtection(ctx, client, l.Topics)
+	}
 	s.HasELR = l.addELR(ctx, client) == nil
 	d := image.NewDelta(image.Empty)
 	for _, r := range slices.Concat(l.brokerRecords(source.brokers), l.partitionRecords(), s.settingRecords(ctx, client, l.topicsWith(isShort))) {

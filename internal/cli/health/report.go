@@ -115,6 +115,7 @@ type refusal struct {
 func (s *Survey) Report(cmd *cobra.Command) *Report {
 	r := &Report{Status: healthy, Findings: []finding{}, NotChecked: append([]string{}, s.NotChecked...)}
 	all, summary := s.Diagnose()
+	all = append(all, s.notes...)
 	r.FailingApplications, r.RefusedClients = summary.FailingApplications, summary.RefusedClients
 	r.GroupsBehind, r.troubles = summary.GroupsBehind, summary.Troubles
 	switch {

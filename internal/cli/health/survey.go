@@ -53,8 +53,9 @@ type Survey struct {
 	client    *admin.Client
 	anonymous *admin.Client // sends no login; see other_paths.go
 	paths     paths
-	contact   context.Context // ends when the first node has responded
-	grace     time.Duration   // how long after contact has ended a node may take for its first byte
+	notes     []diagnosis.Finding // of the tool's own checks
+	contact   context.Context     // ends when the first node has responded
+	grace     time.Duration       // how long after contact has ended a node may take for its first byte
 	onContact func()
 	running   sync.WaitGroup
 	mu        sync.Mutex
@@ -64,15 +65,16 @@ type Survey struct {
 // visit holds the responses from one address. Only the goroutine that asks that address uses it until the round has ended.
 type visit struct {
 	diagnosis.Node
-	client       *admin.Client
-	isDenied     bool
-	countsAdding bool                                 // see explain.MinISR
-	brokers      []kmsg.DescribeClusterResponseBroker // with the addresses from Metadata
-	registered   []kmsg.DescribeClusterResponseBroker // as DescribeCluster has listed them
-	quorum       *kmsg.DescribeQuorumResponse         // from the active controller
-	quorumErr    error
-	volumesErr   error
-	view         *condition.Identity // of a controller
+	client        *admin.Client
+	isDenied      bool
+	showsSettings bool                                 // the user has DescribeConfigs on the cluster
+	countsAdding  bool                                 // see explain.MinISR
+	brokers       []kmsg.DescribeClusterResponseBroker // with the addresses from Metadata
+	registered    []kmsg.DescribeClusterResponseBroker // as DescribeCluster has listed them
+	quorum        *kmsg.DescribeQuorumResponse         // from the active controller
+	quorumErr     error
+	volumesErr    error
+	view          *condition.Identity // of a controller
 }
 
 // Take surveys a cluster in two rounds: the brokers, and then the partitions and the controllers. It fails
@@ -177,6 +179,7 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	node := s.at(v)
 	req := admin.NewMinISRQuery()
 	req.IncludeFencedBrokers = true
+	req.IncludeClusterAuthorizedOperations = s.target.WithApplications
 	req.UnknownTags.Set(condition.Tag, condition.Query{Layout: slices.Contains(s.client.Seeds, v.Address), WantsFacts: true}.Encode())
 	resp, err := req.RequestWith(ctx, node)
 	if errors.Is(err, kerr.UnsupportedVersion) { // Kafka lists fenced brokers since 4.0
@@ -191,6 +194,7 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	}
 	v.IsController = resp.ErrorCode != 0 // a broker lists the brokers to everybody
 	v.isDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code
+	v.showsSettings = resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribeConfigs) != 0
 	v.ClusterID = resp.ClusterID
 	v.brokers, v.registered = slices.Clone(resp.Brokers), resp.Brokers
 	v.countsAdding = !admin.MinISRExcludesAdding(resp)
