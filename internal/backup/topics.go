@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/env/task"
@@ -57,13 +56,7 @@ func (r *round) readTopics() (err error) {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.metadata.Topics)) {
-		switch at := r.metadata.Topics[name]; {
-		case at.IsInternal || !r.selects(name):
-		case strings.HasPrefix(name, "__"):
-			if r.isNew("topic " + name) {
-				r.logger.Warn("The backup leaves out a topic whose name begins with two underscores", "topic", name)
-			}
-		default:
+		if at := r.metadata.Topics[name]; !at.IsInternal && r.selects(name) {
 			r.addTopic(name, at)
 		}
 	}
@@ -181,7 +174,7 @@ func (r *round) addTopic(name string, at *source.Topic) {
 	case at.Err != nil:
 		t.err = fmt.Errorf("the cluster responds with %s for it", kerr.Name(kerr.Code(at.Err)))
 	default:
-		t.Partitions, t.ReplicationFactor = max(t.Partitions, int32(len(at.Leaders))), at.ReplicationFactor
+		t.Partitions, t.ReplicationFactor = max(t.Partitions, int32(len(at.Leaders))), at.MostReplicas()
 	}
 	state.Topics[name], r.topics = t.Topic, append(r.topics, t)
 	for i := range t.Partitions {

@@ -108,7 +108,7 @@ func (r refusal) Unwrap() error { return r.error }
 func (r *reading) checkNames() error {
 	for _, name := range r.named {
 		isComing := r.clusters.Purpose != cutover.FailingOver && !r.def.Closed && r.m.selectsTopic(name) &&
-			(r.metadata == nil || isMirrorable(name, r.metadata.Topics[name]))
+			(r.metadata == nil || isMirrorable(r.metadata.Topics[name]))
 		if r.m.topics[name] == nil && !isComing {
 			return refusal{invalid("mirror %s has no topic %q", r.m.name, name)}
 		}
@@ -183,7 +183,6 @@ func (r *reading) readTopics() (err error) {
 	if r.def.Groups != "" {
 		r.clusters.OffsetsAgeMs = status.offsetsAgeMs
 	}
-	r.clusters.Reserved = r.reservedTopics()
 	if r.clusters.Purpose != cutover.Promoting { // the partitions of a broker that has not responded count as offline
 		return nil
 	}
@@ -211,15 +210,21 @@ func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.
 		})
 		return d
 	}
-	d.Replicas = len(t.local.Partitions[0].Replicas)
-	d.WantedReplicas = r.m.s.wantedReplicas(at)
-	d.MinISR = at.ReplicationFactor // the worst case, if the source does not say
+	d.MinISR = at.MostReplicas() // the worst case, if the source does not say
 	if minISR, err := strconv.Atoi(settings.Values[minISRSetting]); err == nil {
-		d.MinISR = min(minISR, at.ReplicationFactor)
+		d.MinISR = minISR
+	}
+	for i := range int32(min(len(at.Leaders), len(t.local.Partitions))) {
+		have, want := len(t.local.Partitions[i].Replicas), r.m.s.wantedReplicas(at.ReplicasOf(i))
+		if i == 0 || want-have > d.WantedReplicas-d.Replicas {
+			d.Replicas = have
+			d.WantedReplicas = want
+		}
 	}
 	for i := range int32(len(at.Leaders)) {
 		name := source.Partition{Topic: t.name, Index: i}
 		p := cutover.SourcePartition{Start: -1, HighWatermark: offsetOf(r.highWatermarks, name), End: offsetOf(r.logEnds, name), ShrunkISR: at.ShrunkISRs[i]}
+		p.Replicas = at.ReplicasOf(i)
 		if p.End == source.Hidden {
 			p.End = -1
 		} else if p.End < 0 {
@@ -249,7 +254,7 @@ func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
 	s := r.m.s
 	var names []string
 	if r.metadata != nil {
-		names = slices.DeleteFunc(slices.Collect(maps.Keys(r.metadata.Topics)), func(name string) bool { return !isMirrorable(name, r.metadata.Topics[name]) })
+		names = slices.DeleteFunc(slices.Collect(maps.Keys(r.metadata.Topics)), func(name string) bool { return !isMirrorable(r.metadata.Topics[name]) })
 	} else {
 		for key := range s.entries {
 			if name, isTopic := mirrorledger.TopicOf(key); isTopic && r.m.entryOf(name) != nil {
@@ -274,21 +279,6 @@ func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
 		topics = append(topics, d)
 	}
 	return topics
-}
-
-// reservedTopics returns the selected topics that are left out only for their names.
-func (r *reading) reservedTopics() (names []string) {
-	if r.metadata == nil {
-		return nil
-	}
-	for name, at := range r.metadata.Topics {
-		isBrokers := at.IsInternal || name == "__remote_log_metadata"
-		if !isBrokers && !isMirrorable(name, at) && r.isNamed(name) && r.m.selectsTopic(name) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // entryOf returns the mirror's entry for a topic, which may have been deleted, or nil.

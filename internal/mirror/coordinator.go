@@ -72,14 +72,16 @@ func (c *groupCopy) listLocal(tk *task.Task) error {
 	return nil
 }
 
-// eachLocalGroup runs step for the groups that this broker coordinates, except share groups.
+// eachLocalGroup runs step for the groups that this broker coordinates.
 func (c *groupCopy) eachLocalGroup(tk *task.Task, step func(tk *task.Task, group string) error) error {
 	if err := c.listLocal(tk); err != nil {
 		return err
 	}
-	groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool { return g.ProtocolType == "share" })
+	groups := sortedValues(c.local)
 	return task.Parallel(tk, len(groups), groupsAtOnce, func(tk *task.Task, i int) error { return step(tk, groups[i].GroupId) })
 }
+
+func (c *groupCopy) isShareGroup(group string) bool { return c.local[group].ProtocolType == "share" }
 
 // readLocal reads a local group's offsets of the wanted topics. With stable, it fails while a transaction may change one.
 //

@@ -147,7 +147,7 @@ func (p *proposal) validate(metadata *source.Metadata, creations []mirrorledger.
 		at := metadata.Topics[t.Name]
 		p.plan.Topics = append(p.plan.Topics, mirrorapi.PlannedTopic{
 			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: p.s.replicasFor(at), IsTiered: t.Settings[tieredSetting] != "",
-			WantedReplicas: p.s.wantedReplicas(at),
+			WantedReplicas: p.s.wantedReplicas(at.MostReplicas()),
 		})
 	}
 	return err

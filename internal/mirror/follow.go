@@ -26,14 +26,12 @@ type survey struct {
 const writesAtOnce = 16
 
 // isMirrorable reports whether the source has a topic, and whether a pattern may select it.
-func isMirrorable(name string, at *source.Topic) bool {
-	return at != nil && !at.IsInternal && !strings.HasPrefix(name, "__")
-}
+func isMirrorable(at *source.Topic) bool { return at != nil && !at.IsInternal }
 
 // newTopics returns the names of the source's topics that a mirror has to create, sorted.
 func (s *Service) newTopics(mirror string, selects func(name string) bool, metadata *source.Metadata) (names []string) {
 	for name, t := range metadata.Topics {
-		if !isMirrorable(name, t) || !selects(name) {
+		if !isMirrorable(t) || !selects(name) {
 			continue
 		}
 		// A topic that an operator has deleted here is copied again, also if it was promoted for a rehearsal.
@@ -121,19 +119,19 @@ func (s *Service) creation(mirror string, def mirrorledger.Definition, name stri
 
 const defaultReplicasSetting = "default.replication.factor"
 
-// wantedReplicas returns the replication factor that a topic gets if the cluster has enough brokers. As
+// wantedReplicas returns how many replicas the copy of a partition gets if the cluster has enough brokers. As
 // for a topic that is created on first use, the controller's default counts if this broker has none.
-func (s *Service) wantedReplicas(at *source.Topic) int {
+func (s *Service) wantedReplicas(atSource int) int {
 	if _, hasOwnDefault := s.Config.Given(defaultReplicasSetting); !hasOwnDefault {
-		return max(at.ReplicationFactor, s.controllerReplicas, 1)
+		return max(atSource, s.controllerReplicas, 1)
 	}
-	return max(at.ReplicationFactor, s.Config.Int(defaultReplicasSetting))
+	return max(atSource, s.Config.Int(defaultReplicasSetting))
 }
 
 // replicasFor returns the replication factor that a new topic gets.
 func (s *Service) replicasFor(at *source.Topic) int16 {
 	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
-	return int16(min(s.wantedReplicas(at), brokers, math.MaxInt16))
+	return int16(min(s.wantedReplicas(at.MostReplicas()), brokers, math.MaxInt16))
 }
 
 // update returns the change that an existing topic needs, or nil.

@@ -27,9 +27,8 @@ func whyNoTopics(def mirrorledger.Definition, metadata *source.Metadata) string 
 		return ""
 	}
 	given := def.Topics
-	if name := firstMatch(given); strings.HasPrefix(name, "__") {
-		return fmt.Sprintf("it matches %s, but a mirror leaves out the names that start with __, as those of internal topics do; "+
-			"have the application write to a topic with another name, or create this one at the destination", name)
+	if name := firstMatch(given); name != "" && metadata.Topics[name].IsInternal {
+		return fmt.Sprintf("it matches %s, but a mirror leaves out the brokers' own topics; --groups copies the offsets of groups", name)
 	}
 	alternatives := strings.NewReplacer(", ", "|", ",", "|").Replace(given)
 	for _, meant := range []string{alternatives, shellStar.ReplaceAllString(alternatives, "$1.*"), "." + given} {

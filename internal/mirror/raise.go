@@ -57,6 +57,9 @@ func (p *promotion) raiseGroups() {
 }
 
 func (c *groupCopy) raiseGroup(tk *task.Task, group string) error {
+	if c.isShareGroup(group) { // which goes on at the log start by itself
+		return nil
+	}
 	isSealed := func(name string) bool {
 		t := c.m.topics[name]
 		return c.starts[name] != nil && t != nil && t.Phase == mirrorledger.Sealed

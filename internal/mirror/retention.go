@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // A mirror topic has an unlimited retention. A planned promotion gives it the source's. A failover does not, because
@@ -115,6 +116,7 @@ func (s *Service) applyRetention(tk *task.Task, req mirrorapi.Retention, princip
 	}
 	def, topics := m.def, slices.DeleteFunc(m.unlimitedTopics(), func(t *topic) bool { return len(req.Topics) > 0 && !slices.Contains(req.Topics, t.name) })
 	status := s.gatherWith(tk, mirrorapi.Query{Mirror: m.name, Topics: req.Topics, Expiry: true})
+	policy := topicpolicy.New(s.img.Configs.Get(image.ResourceBroker, ""))
 	results := make([]mirrorapi.TopicRetention, len(topics))
 	return results, task.Parallel(tk, len(topics), writesAtOnce, func(tk *task.Task, i int) error {
 		t, result := topics[i], &results[i]
@@ -122,7 +124,11 @@ func (s *Service) applyRetention(tk *task.Task, req mirrorapi.Retention, princip
 		if t.IsOnlyCopy && len(req.Topics) == 0 {
 			result.Skipped = "it had stopped and may be the only copy; name it with --topic when its records are saved"
 		}
-		if req.DryRun || result.Skipped != "" {
+		if result.Skipped != "" {
+			return nil
+		}
+		result.Failure = errorText(checkRetention(policy, t.name, result.Settings))
+		if req.DryRun || result.Failure != "" {
 			return nil
 		}
 		err := m.write(tk, def, []mirrorledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}})
@@ -133,4 +139,18 @@ func (s *Service) applyRetention(tk *task.Task, req mirrorapi.Retention, princip
 		}
 		return nil
 	})
+}
+
+// checkRetention judges a writable topic's new retention as if a client had asked for it.
+func checkRetention(policy *topicpolicy.Policy, topic string, retention map[string]string) error {
+	for _, key := range mirrorledger.RetentionSettings {
+		value, isSet := retention[key]
+		if !isSet {
+			continue
+		}
+		if err := policy.CheckChange(topic, topicpolicy.Change{Key: key, Old: new("-1"), New: &value}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

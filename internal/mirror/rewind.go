@@ -67,20 +67,30 @@ func (m *mirror) tickRewind() {
 
 func (c *groupCopy) rewindGroup(tk *task.Task, group string) error {
 	hasOldOffsets := func(name string) bool { return c.m.topics[name] != nil && c.m.topics[name].HasOldOffsets }
-	commits, err := c.readLocal(tk, group, true /* stable */, hasOldOffsets)
+	isShare := c.isShareGroup(group)
+	commits, err := c.readOldOffsets(tk, group, hasOldOffsets)
 	if err != nil {
 		return err
 	}
 	lowered := map[source.Partition]source.Commit{}
 	for name, commit := range commits {
-		if cut, exists := c.m.topics[name.Topic].Cut(name.Index); exists && commit.Offset > cut.Offset && commit.LeaderEpoch < cut.Epoch {
+		if cut, exists := c.m.topics[name.Topic].Cut(name.Index); exists && commit.Offset > cut.Offset && (isShare || commit.LeaderEpoch < cut.Epoch) {
 			commit.Offset = cut.Offset
 			lowered[name] = commit
 		}
 	}
-	err = c.send(tk, group, false /* isShare */, lowered)
+	err = c.send(tk, group, isShare, lowered)
 	if err == nil && len(lowered) > 0 && !slices.Contains(c.result.InUse, group) {
 		c.m.logger.Warn("Lowered a group's offsets for a failback; it has read records that are now set aside", "group", group)
 	}
 	return err
+}
+
+// readOldOffsets reads the offsets of a group of any type. A share group's have no leader epoch. They are old all the same,
+// because the mirror copies none before this step is done.
+func (c *groupCopy) readOldOffsets(tk *task.Task, group string, isWanted func(topic string) bool) (map[source.Partition]source.Commit, error) {
+	if c.isShareGroup(group) {
+		return c.readLocalShare(tk, group, isWanted)
+	}
+	return c.readLocal(tk, group, true /* stable */, isWanted)
 }

@@ -78,7 +78,7 @@ func TestPromotionWarnsOfWhatStaysBehind(t *testing.T) {
 	r.Commit(r.Src, "g", "t", 2, 0)
 	r.expectFinding("has recently committed", true)
 	r.expectFinding("--topic t --replication-factor 3", true)
-	r.expectFinding("topic __connect_offsets is not copied", true)
+	r.expectFinding("--topic __connect_offsets --replication-factor 3", true) // only a copied topic has this finding
 	r.expectFinding("__consumer_offsets", false)
 	r.RunFor(20 * time.Second)
 	r.expectFinding("has recently committed", false)

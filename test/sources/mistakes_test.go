@@ -12,14 +12,14 @@ func TestRefusalsSayWhatToWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	w.source.CreateTopic("orders-eu", 1)
-	w.source.CreateTopic("__debezium-heartbeat.db", 1)
+	w.source.CreateTopic("__remote_log_metadata", 1)
 	create := "create --dry-run --source " + w.source.BootstrapServers()
 	for args, want := range map[string]string{
-		"t,orders-eu":  "write 't|orders-eu'",
-		"orders*":      "write 'orders.*'",
-		"__debezium.*": "it matches __debezium-heartbeat.db, but a mirror leaves out the names that start with __",
-		"*":            "write '.*'",
-		"absent":       "has Describe on the topics",
+		"t,orders-eu":    "write 't|orders-eu'",
+		"orders*":        "write 'orders.*'",
+		"__remote_log.*": "it matches __remote_log_metadata, but a mirror leaves out the brokers' own topics",
+		"*":              "write '.*'",
+		"absent":         "has Describe on the topics",
 	} {
 		w.expect(create+" --topics "+args, 1, want)
 	}

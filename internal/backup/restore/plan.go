@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -111,8 +112,8 @@ func (o *Options) checkTopics(p *Plan, c *archive.Checkpoint) error {
 		switch name := o.Rename[old]; {
 		case c.State.Topics[old] == nil || !o.selects(old):
 			return absentError{fmt.Errorf("--rename names topic %q, which is not among the restored ones", old), func(name string) bool { return name == old }}
-		case !topicName.MatchString(name) || strings.HasPrefix(name, "__") || name == "." || name == "..":
-			return fmt.Errorf("--rename: %q is no valid name; use up to 249 letters, digits, '.', '_' and '-', and do not begin with two underscores", name)
+		case !topicName.MatchString(name) || topicpolicy.IsOwnTopic(name) || name == "." || name == "..":
+			return fmt.Errorf("--rename: %q is no valid name; use up to 249 letters, digits, '.', '_' and '-', and no name of the brokers' own topics", name)
 		}
 	}
 	if len(p.Topics) == 0 {

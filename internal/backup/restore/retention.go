@@ -63,6 +63,9 @@ func ApplyRetention(t *task.Task, o Options) (changed []*Topic, _ error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot set the retention: %w", cmp.Or(r.checkFinished(changed), err))
 	}
+	if !o.DryRun {
+		r.inherit(changed, func(*Topic) []string { return retentionKeys })
+	}
 	return changed, nil
 }
 

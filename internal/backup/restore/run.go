@@ -137,7 +137,7 @@ func Run(t *task.Task, o Options) (*Plan, error) {
 	if err := r.define(false /* dryRun */); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{r.copy, r.restoreDeleteRetention, r.deleteMirror} {
+	for _, step := range []func() error{r.copy, r.restoreDeleteRetention, r.inheritAfterCopy, r.deleteMirror} {
 		if err := step(); errors.Is(err, errFailedOver) {
 			return nil, fmt.Errorf("%w\nThe restore cannot continue. Save any new records, delete its topics, run ottla mirror delete --mirror %s, "+
 				"and restore again", err, r.mirror)

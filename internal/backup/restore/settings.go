@@ -47,15 +47,22 @@ func (r *run) alterTopics(all []*Topic, validateOnly bool, keys ...string) error
 				req.Resources = append(req.Resources, resource)
 			}
 		}
-		resp, err := ask[*protocol.IncrementalAlterConfigsResponse](r.destination, req, 1)
-		if err != nil {
+		if err := r.alter(req); err != nil {
 			return err
 		}
-		for _, result := range resp.Responses {
-			isAwaited := validateOnly && result.ErrorCode == kerr.UnknownTopicOrPartition.Code
-			if err := errorOf(result.ErrorCode, result.ErrorMessage); err != nil && !isAwaited {
-				return fmt.Errorf("topic %s: %w", result.ResourceName, err)
-			}
+	}
+	return nil
+}
+
+func (r *run) alter(req *protocol.IncrementalAlterConfigsRequest) error {
+	resp, err := ask[*protocol.IncrementalAlterConfigsResponse](r.destination, req, 1)
+	if err != nil {
+		return err
+	}
+	for _, result := range resp.Responses {
+		isAwaited := req.ValidateOnly && result.ErrorCode == kerr.UnknownTopicOrPartition.Code
+		if err := errorOf(result.ErrorCode, result.ErrorMessage); err != nil && !isAwaited {
+			return fmt.Errorf("topic %s: %w", result.ResourceName, err)
 		}
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
@@ -200,7 +199,7 @@ func (c *comparison) compareChunks(chunks []archive.Chunk) (failure error) {
 func (c *comparison) noteUncovered(checkpoint *archive.Checkpoint, topics archive.Selection) {
 	for _, name := range slices.Sorted(maps.Keys(c.metadata.Topics)) {
 		switch t, at := checkpoint.State.Topics[name], c.metadata.Topics[name]; {
-		case !topics.Has(name) || at.IsInternal || strings.HasPrefix(name, "__"):
+		case !topics.Has(name) || at.IsInternal:
 		case t == nil:
 			c.Uncovered++
 			c.Notes = append(c.Notes, fmt.Sprintf("The checkpoint does not have the cluster's topic %s.", name))

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // reportMissing prints the source's partitions that the mirror should have and lacks. That is lag until the promotion.
@@ -46,7 +47,7 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m mirrora
 		t, exists := ours[name]
 		missing := max(len(theirs.Partitions), 1) - len(t.Partitions) // a topic with an error has none listed
 		switch {
-		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !included.MatchString(name) || excluded.MatchString(name)):
+		case missing <= 0, !exists && (theirs.IsInternal || topicpolicy.IsOwnTopic(name) || !included.MatchString(name) || excluded.MatchString(name)):
 		case !exists && isHere[name]:
 			lines = append(lines, command.Printable(name)+" exists in both clusters, and is not part of the mirror.\n")
 		case !exists && areAllPromoted:

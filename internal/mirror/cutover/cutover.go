@@ -44,9 +44,7 @@ type Clusters struct {
 	Unread, UnreadRemedy string
 
 	Topics []Topic
-	// Reserved are the selected topics that no mirror copies, because their names begin with two underscores.
-	Reserved []string
-	Groups   []mirrorapi.Group
+	Groups []mirrorapi.Group
 	// GroupsUnread is why Groups may lack some.
 	GroupsUnread string
 	// OffsetsAgeMs is the age of the oldest copy of group offsets, or -1.
@@ -72,10 +70,6 @@ func Compare(clusters *Clusters) []mirrorapi.Finding {
 	for i := range c.Topics {
 		c.topics[c.Topics[i].Name] = &c.Topics[i]
 		c.compareTopic(&c.Topics[i])
-	}
-	for _, name := range c.Reserved {
-		c.about(mirrorapi.KindTopics, name, "").warn("if an application needs it, copy its records with another tool",
-			"topic %s is not copied, because its name begins with two underscores", name)
 	}
 	c.compareSource()
 	c.compareGroups()

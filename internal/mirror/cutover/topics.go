@@ -34,12 +34,13 @@ type Topic struct {
 	IsRecreated, IsUnread bool
 	// IsEmptyAtSource is set if the re-created topic has never had a record.
 	IsEmptyAtSource bool
-	// WantedReplicas is the source's replication factor, or the destination's default if that is higher.
+	// WantedReplicas is the count at the source, or the destination's default if that is higher. Both numbers are those
+	// of the partition that lacks the most replicas.
 	Replicas, WantedReplicas int
 
 	Destination []mirrorapi.Partition
 	Source      []SourcePartition // empty if the source was not read
-	// MinISR is the source's min.insync.replicas, capped at its replication factor.
+	// MinISR is the source's min.insync.replicas. A partition with fewer replicas needs only those.
 	MinISR int
 	// LeftBehind counts the offsets that the source has beyond those of a promoted topic.
 	LeftBehind int64
@@ -54,6 +55,8 @@ type SourcePartition struct {
 	Start, HighWatermark, End int64
 	// ShrunkISR is the size of the ISR if a replica is outside it, and otherwise 0.
 	ShrunkISR int
+	// Replicas is 0 if it is unknown.
+	Replicas int
 	// Unread is why HighWatermark is unknown. If only End is, the source refuses to reveal it.
 	Unread string
 }
@@ -198,8 +201,9 @@ func (c *comparison) compareUncommitted(t *Topic, p mirrorapi.Partition, at Sour
 	repair := restore + "; if they are lost, stop this command, lower min.insync.replicas at the source with ottla configs --alter --topic " + t.Name +
 		", and set it back before you promote, because the destination copies it"
 	minISR, uncommitted := c.about(mirrorapi.KindMinISR, t.Name, ""), at.End-at.HighWatermark
-	isBelow := at.ShrunkISR > 0 && at.ShrunkISR < t.MinISR
-	below := fmt.Sprintf("%s has %d in-sync replicas at the source, and needs %d", p.Name(), at.ShrunkISR, t.MinISR)
+	needed := min(t.MinISR, cmp.Or(at.Replicas, t.MinISR))
+	isBelow := at.ShrunkISR > 0 && at.ShrunkISR < needed
+	below := fmt.Sprintf("%s has %d in-sync replicas at the source, and needs %d", p.Name(), at.ShrunkISR, needed)
 	switch {
 	case at.HighWatermark < 0:
 	case isBelow && at.End < 0:

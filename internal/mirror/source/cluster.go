@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -129,8 +130,9 @@ type Metadata struct {
 type Topic struct {
 	ID                uuid.UUID // zero if the source has no topic ids
 	Err               error
-	IsInternal        bool
-	ReplicationFactor int
+	IsInternal        bool      // the brokers keep their own state in it
+	ReplicationFactor int       // the lowest of its partitions
+	mostSettled       int       // the highest of the partitions whose ISR is complete
 	Leaders           []Leader  // by partition
 	Replicas          [][]int32 // by partition
 	// ShrunkISRs has the size of the ISR for the partitions that have a replica outside it.
@@ -272,7 +274,7 @@ func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, has
 		if t.Name == nil {
 			continue
 		}
-		topic := &Topic{ID: t.TopicId, Err: kerr.FromCode(t.ErrorCode), IsInternal: t.IsInternal, Leaders: make([]Leader, len(t.Partitions))}
+		topic := &Topic{ID: t.TopicId, Err: kerr.FromCode(t.ErrorCode), IsInternal: t.IsInternal || topicpolicy.IsOwnTopic(*t.Name), Leaders: make([]Leader, len(t.Partitions))}
 		topic.Replicas = make([][]int32, len(t.Partitions))
 		for _, p := range t.Partitions {
 			if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(topic.Leaders) {
@@ -288,6 +290,8 @@ func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, has
 					topic.ShrunkISRs = map[int32]int{}
 				}
 				topic.ShrunkISRs[p.PartitionIndex] = len(p.IsrNodes)
+			} else {
+				topic.mostSettled = max(topic.mostSettled, len(p.ReplicaNodes))
 			}
 			if n := len(p.ReplicaNodes); topic.ReplicationFactor == 0 || n < topic.ReplicationFactor {
 				topic.ReplicationFactor = n // a partition that is being reassigned has more
