@@ -110,7 +110,7 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 	root.SetArgs(rest)
 	ctx, stop := newContext(toolOf(cmd))
 	defer stop()
-	output := command.NewOutput(stdout)
+	output := &watchedOutput{to: stdout}
 	if !runsNodes(cmd) { // a node inspects its log stream, and outlives that stream's failure
 		s.Out = output
 		root.SetOut(output)

@@ -1,8 +1,12 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -11,9 +15,9 @@ import (
 
 // unfinished returns the error of a command that has returned none, but has not done its whole job. Under the name of
 // Kafka's script, a command that only reads exits with 0 then, as that script does: health checks depend on it.
-func unfinished(s *command.Streams, cmd *cobra.Command, output *command.Output) error {
-	if err := output.Err(); err != nil {
-		fmt.Fprintf(s.Err, "the output is incomplete: %v\n", err)
+func unfinished(s *command.Streams, cmd *cobra.Command, output *watchedOutput) error {
+	if err := output.failure.Load(); err != nil {
+		fmt.Fprintf(s.Err, "the output is incomplete: %v\n", *err)
 		s.MarkIncomplete()
 	}
 	if !s.IsIncomplete() || (s.AsKafka && (onlyReads(cmd) || slices.Contains(recordReaders, cmd.Name()))) {
@@ -29,3 +33,24 @@ var recordReaders = []string{"console-consumer", "console-share-consumer", "cons
 func runsNodes(cmd *cobra.Command) bool {
 	return slices.Contains([]string{"server", "cluster", "launch", "strimzi"}, cmd.Name())
 }
+
+// watchedOutput is a standard output that remembers its first failed write. Most tools print without checking, and
+// would otherwise report success for an export that a full disk has cut short.
+type watchedOutput struct {
+	to      io.Writer
+	failure atomic.Pointer[error] // never a closed pipe, whose reader has all that it wants
+}
+
+func (o *watchedOutput) Write(p []byte) (int, error) {
+	n, err := o.to.Write(p)
+	if errors.Is(err, syscall.EPIPE) || command.IsClosedPipe(err) {
+		return n, io.ErrClosedPipe
+	}
+	if err != nil {
+		o.failure.CompareAndSwap(nil, new(err))
+	}
+	return n, err
+}
+
+// Unwrap is for command.FileOf.
+func (o *watchedOutput) Unwrap() io.Writer { return o.to }
