@@ -88,7 +88,8 @@ func TestOnlyANewClustersMinISRIsRaised(t *testing.T) {
 
 func TestProtectionHoldsAgainstDefaults(t *testing.T) {
 	const hour, unknown = `{"log.retention.hours": "1"}`, ""
-	all, first, orders := Resource{Broker, ClusterDefault}, Resource{Broker, "1"}, Resource{Topic, "orders"}
+	all, first := Resource{Broker, ClusterDefault}, Resource{Broker, "1"}
+	orders := Resource{Topic, "orders"}
 	for name, c := range map[string]struct {
 		files     []string
 		storedIn  Resource
