@@ -201,6 +201,9 @@ func (t *reassignment) readPlan() (*plan, error) {
 			}
 		}
 	}
+	if p.check() != nil { // the error that follows says enough
+		return p, nil
+	}
 	for _, field := range slices.Sorted(maps.Keys(unknown)) {
 		fmt.Fprintf(t.cmd.ErrOrStderr(), "Warning: the field %.40q is ignored; a partition has topic, partition, replicas and log_dirs.\n", field)
 	}
