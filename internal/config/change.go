@@ -31,6 +31,9 @@ func (l Layers) CheckChange(next Layers, level Level) error {
 		if err := checkClassNames(key, value); err != nil {
 			return err
 		}
+		if err := l.Node.checkApplies(key, value); err != nil {
+			return err
+		}
 		if err := l.Node.Harm(key, value); err != nil && next.decides(level, key) {
 			return err
 		}

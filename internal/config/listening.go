@@ -112,11 +112,48 @@ func (n *Node) NotApplied(key string) string {
 	switch {
 	case !n.HasRole(RoleBroker) && (key == "listeners" || key == protocolMapKey):
 		return "a controller takes its listeners only from its file"
-	case d == nil || !d.IsSecurity() || isStoreKey(d.Name):
+	case !IsListenerSecurity(key):
 	case d.Name == key || slices.ContainsFunc(n.ListenerNames(), func(name string) bool { return BelongsTo(key, name) }):
 		return "listeners of the properties file take only key and trust stores from the dynamic settings; set it in the file and restart"
 	}
 	return ""
+}
+
+// IsListenerSecurity reports whether a key is a TLS or SASL setting that a listener of the properties
+// file takes only from that file.
+func IsListenerSecurity(key string) bool {
+	d := BrokerDef(key)
+	return d != nil && d.IsSecurity() && !isStoreKey(d.Name)
+}
+
+// checkApplies fails if a new dynamic value is for a listener of the file, which would go on with
+// another one. For example, a user who was taken out of a JAAS entry would still log in.
+func (n *Node) checkApplies(key, value string) error {
+	if inFile, _ := n.Lookup(key); !IsListenerSecurity(key) || value == inFile {
+		return nil
+	}
+	for _, name := range n.ListenerNames() {
+		if BelongsTo(key, name) || n.inherits(name, key) {
+			return fmt.Errorf("%s would have no effect on listener %s, which takes only its key store and trust store from the dynamic settings; "+
+				"change the setting in the node's properties file, and restart the node", key, name)
+		}
+	}
+	return nil
+}
+
+// inherits reports whether a listener uses a TLS or SASL setting that has no prefix.
+func (n *Node) inherits(listener, key string) bool {
+	_, hasOwn := n.Given(ListenerKey(listener, key))
+	protocol := n.SecurityProtocol(listener)
+	switch {
+	case hasOwn || BrokerDef(key).Name != key:
+		return false
+	case isSASLKey(key):
+		return strings.HasPrefix(protocol, "SASL_")
+	case strings.HasPrefix(key, "ssl."):
+		return strings.HasSuffix(protocol, SSL)
+	}
+	return false
 }
 
 // ListenerNames lists the listeners that a node serves, and the one through which it reaches the

@@ -133,24 +133,30 @@ func TestStoredSettingsThatKafkaDoesNotApply(t *testing.T) {
 	t.Parallel()
 	p := newPKI(t)
 	keys := p.issue("node", time.Hour)
-	n := configure(t, "SASL_PLAINTEXT", passwordSettings, p.settings(keys), "ssl.client.auth=required")
-	mutual, listeners := n.extra(t, "MUTUAL", "SSL", "SASL_PLAINTEXT")
-	n.Set(t, listeners)
+	stored := []string{"ssl.client.auth=none", "listener.name.mutual.ssl.client.auth=none", clients + "plain." + plainModule + ` user_alice="retired";`}
+	// Ottla stores them only while they agree with the file.
+	n := configure(t, "SASL_PLAINTEXT", passwordSettings, p.settings(keys), stored[2])
 	n.Server = n.Start(t)
-	tool(t, n.alterArgs(t, "ssl.client.auth=none", "listener.name.mutual.ssl.client.auth=none", clients+"plain."+plainModule+` user_alice="retired";`)...)
-	for _, running := range []bool{true, false} {
-		if !running {
-			n.restart(t)
-		}
-		mutual.Server = n.Server
-		n.WaitFor(t, "WARN Setting has no effect (key="+clients+"plain.sasl.jaas.config")
-		check(t, n.admits(t, plainLogin("alice", secret)))
-		n.refuses(t, "unknown user or wrong password", plainLogin("alice", "retired"))
-		check(t, mutual.admits(t, kgo.DialTLSConfig(p.config(keys))))
-		mutual.refuses(t, "didn't provide a certificate", kgo.DialTLSConfig(p.config()))
-	}
+	tool(t, n.alterArgs(t, stored...)...)
+	mutual, listeners := n.extra(t, "MUTUAL", "SSL", "SASL_PLAINTEXT")
+	n.Set(t, listeners, passwordSettings, "ssl.client.auth=required")
+	n.restart(t)
+	mutual.Server = n.Server
+	n.WaitFor(t, "WARN Setting has no effect (key="+clients+"plain.sasl.jaas.config")
+	check(t, n.admits(t, plainLogin("alice", secret)))
+	n.refuses(t, "unknown user or wrong password", plainLogin("alice", "retired"))
+	check(t, mutual.admits(t, kgo.DialTLSConfig(p.config(keys))))
+	mutual.refuses(t, "didn't provide a certificate", kgo.DialTLSConfig(p.config()))
 	n.migrateCheck(t, "BLOCK   dynamic configuration: ssl.client.auth differs from the file")
 	n.migrateCheck(t, "WARN    dynamic configuration: "+clients+"plain.sasl.jaas.config has no effect")
+
+	withoutAlice := clients + "plain." + plainModule + ` user_bob="` + secret + `";`
+	for _, change := range []string{withoutAlice, "ssl.client.auth=requested", "ssl.enabled.protocols=TLSv1.3", "sasl.enabled.mechanisms=SCRAM-SHA-512"} {
+		toolFails(t, "would have no effect on listener", n.alterArgs(t, change)...)
+	}
+	toolFails(t, "only the broker knows", "configs", "--bootstrap-controller", n.Controller, "--broker", "1", "--alter", "--add-config-file", file(t, withoutAlice))
+	tool(t, n.alterArgs(t, "max.connections=1000")...)
+	tool(t, "configs", "--bootstrap-server", n.Bootstrap, "--broker", "1", "--alter", "--delete-config", clients+"plain.sasl.jaas.config")
 }
 
 func TestListenerNameWithADot(t *testing.T) {

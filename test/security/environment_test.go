@@ -71,7 +71,7 @@ func TestURLsAreShownWithoutCredentials(t *testing.T) {
 	collector := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
 	url := "http://user:" + secret + "@" + collector + "/v1/metrics?key=" + secret
 	n := start(t, "PLAINTEXT", "ottla.telemetry.otlp.url="+url, clients+"sasl.oauthbearer.jwks.endpoint.url="+url)
-	n.store(t, "sasl.oauthbearer.token.endpoint.url="+url)
+	tool(t, n.alterArgs(t, "sasl.oauthbearer.token.endpoint.url="+url)...)
 	if out := tool(t, "configs", "--bootstrap-server", n.Bootstrap, "--describe", "--all", "--broker", "1"); !strings.Contains(out, "=http://[hidden]@"+collector+"/v1/metrics?[hidden]") {
 		t.Errorf("the URL is not described:\n%s", out)
 	}
