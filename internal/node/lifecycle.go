@@ -27,7 +27,8 @@ func (n *Node) Start(onStarted func(error)) {
 	logger.Info("Starting node", "node", n.cfg.NodeID, "roles", logattr.List(n.cfg.List("process.roles")),
 		"cluster", n.ensemble.ClusterID, "listeners", logattr.List(listeners))
 	n.reportStaticSettings()
-	n.loader.AddPublisher(n.settings)
+	n.loader.AddPublisher(n.settings, &revocationPublisher{n: n})
+	n.watchTrustStores()
 	n.space.Start()
 	n.quorum.Start()
 	n.serveEarlyListeners()

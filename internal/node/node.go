@@ -121,6 +121,7 @@ type Node struct {
 	budgets       budgets
 	settings      *configPublisher
 	appliedConfig atomic.Pointer[config.Node] // the settings that the listeners currently use
+	trustWatch    sync.Once                   // see watchTrustStores
 	openListeners []config.Listener           // after Start, only dynamicConfig.applyAll uses it
 
 	applied appliedPublisher

@@ -82,6 +82,8 @@ func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]
 	n := d.n
 	failed = n.loadSecurity(wanted)
 	n.server.Reconfigure(n.appliedConfig.Load())
+	n.server.CloseRevoked()
+	n.watchTrustStores()
 	maps.DeleteFunc(d.hasUsableSettings, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
 	for _, name := range wanted.ListenerNames() {
 		_, open := findListener(n.openListeners, name)

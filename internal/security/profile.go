@@ -47,6 +47,8 @@ type Mechanism struct {
 	Name        string
 	Start       sasl.Server
 	MaxLifetime time.Duration // connections.max.reauth.ms; not positive means no limit
+
+	allows func(user string) bool
 }
 
 // CheckPrincipalBuilder refuses a custom principal builder, which also applies to plaintext listeners.
@@ -176,6 +178,7 @@ func (b builder) addMechanisms(names []string) error {
 		if err != nil {
 			return fmt.Errorf("%s in sasl.enabled.mechanisms: %w", name, err)
 		}
+		m.allows = sasl.AllowedUsers(o)
 		b.Mechanisms = append(b.Mechanisms, m)
 	}
 	return nil

@@ -37,6 +37,7 @@ const (
 type login struct {
 	state         loginState
 	profile       *security.Profile // the listener's security settings; nil for plaintext
+	trusted       certs.Trust       // the listener's authorities before the TLS handshake
 	principal     string
 	authenticated bool // by SASL or a certificate
 	usedToken     bool // authenticated by a delegation token
@@ -68,6 +69,7 @@ func (s *Server) Logins() (succeeded, failed, expired int64) {
 func (conn *connection) startLogin() {
 	l := &conn.login
 	l.profile, l.principal = conn.listener.security.Profile(), anonymous
+	l.trusted = l.profile.Trust()
 	switch {
 	case l.profile == nil:
 		l.state = loggedIn
@@ -145,6 +147,10 @@ func (conn *connection) loginByCertificate() bool {
 			}
 			l.principal, l.authenticated = userPrefix+user, true
 		}
+	}
+	if !conn.keepGrant(&security.Grant{}) {
+		l.state = rejected
+		return false
 	}
 	l.state = loggedIn
 	conn.server.logins.succeeded.Add(1)

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/security"
 	mechanisms "github.com/ottla-io/ottla/internal/security/sasl"
 )
 
@@ -129,6 +130,9 @@ func (conn *connection) advanceLogin(message []byte) (reply []byte, lifetime tim
 	if l.authenticated && principal != l.principal {
 		return nil, 0, mechanisms.Rejection(fmt.Sprintf(
 			"Authentication failed: this connection belongs to %s; open a new connection for %s", l.principal, principal))
+	}
+	if !conn.keepGrant(&security.Grant{Mechanism: l.mechanism.Name, Identity: *identity}) {
+		return nil, 0, errors.New("the credential was revoked during the login")
 	}
 	// The session ends after connections.max.reauth.ms or when the credential expires, if earlier.
 	lifetime = max(l.mechanism.MaxLifetime, 0)

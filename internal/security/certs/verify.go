@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/text/unicode/norm"
 )
@@ -25,11 +26,17 @@ const emailName, dnsName, directoryName, uriName, ipName = 1, 2, 4, 6, 7
 // verify checks a peer's chain. Go leaves out the name constraints on the subject, which is where
 // the principal comes from, so those are checked here.
 func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
+	return m.verifyAt(chain, usage, time.Now())
+}
+
+func (m *material) verifyAt(chain []*x509.Certificate, usage x509.ExtKeyUsage, now time.Time) error {
 	leaf := chain[0]
 	if usage == x509.ExtKeyUsageClientAuth && leaf.KeyUsage != 0 && leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
 		return errors.New("the certificate's key usage does not allow digital signatures")
 	}
-	paths, err := leaf.Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{usage}})
+	paths, err := leaf.Verify(x509.VerifyOptions{
+		Roots: m.roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: now,
+	})
 	for _, path := range paths {
 		if err = checkConstraints(path, usage); err == nil {
 			break

@@ -48,6 +48,16 @@ func (users plainUsers) check(authorizationID, user, password string) error {
 	return nil
 }
 
+// AllowedUsers returns the test whether a mechanism's settings still let a user log in. Only PLAIN
+// lists its users there. NewServer must have accepted the options.
+func AllowedUsers(o Options) func(user string) bool {
+	if o.Mechanism != "PLAIN" {
+		return func(string) bool { return true }
+	}
+	_, options, _ := o.resolve("sasl.server.callback.handler.class")
+	return func(user string) bool { return options["user_"+user] != "" }
+}
+
 func plainClient(o Options, options map[string]string) (Client, error) {
 	user, password, err := o.password(options)
 	if err != nil {

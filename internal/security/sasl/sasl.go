@@ -23,6 +23,9 @@ type Identity struct {
 	User    string
 	Token   bool      // a delegation token stood in for the user
 	Expires time.Time // of the credential; zero if it does not expire
+	// Recheck says why the credential has been revoked since the login. It is nil unless the metadata
+	// holds the credential. Any goroutine may call it.
+	Recheck func() error
 }
 
 // ServerStep takes the next message of a client. It returns the reply, nil if there is none, and the

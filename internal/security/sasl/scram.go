@@ -114,6 +114,7 @@ func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
 		return scram.StoredCredentials{}, fmt.Errorf("user %.100q has no credential for this mechanism", name)
 	}
 	x.id.User = name
+	x.id.Recheck = recheckUser(x.credentials, x.number, name)
 	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
 }
 
@@ -124,11 +125,32 @@ func (x *scramExchange) lookupToken(id string) (scram.StoredCredentials, error) 
 		return scram.StoredCredentials{}, errors.New("the delegation token is unknown or has expired")
 	}
 	x.id.User, x.id.Expires = token.Owner, token.Expires
+	x.id.Recheck = recheckToken(x.credentials, id, token.Expires)
 	holder, err := x.hash.NewClientUnprepped(id, base64.StdEncoding.EncodeToString(token.HMAC), "")
 	if err != nil {
 		return scram.StoredCredentials{}, err
 	}
 	return holder.GetStoredCredentialsWithError(scram.KeyFactors{Salt: rand.Text(), Iters: minIterations})
+}
+
+// recheckUser returns the check that a user still has a credential, whatever its password.
+func recheckUser(c Credentials, mechanism int8, name string) func() error {
+	return func() error {
+		if _, exists := c.Scram(mechanism, name); !exists {
+			return fmt.Errorf("the SCRAM credential of user %.100q was deleted", name)
+		}
+		return nil
+	}
+}
+
+// recheckToken returns the check that a token lasts as long as the session that it has opened.
+func recheckToken(c Credentials, id string, expires time.Time) func() error {
+	return func() error {
+		if token, exists := c.DelegationToken(id); !exists || token.Expires.Before(expires) {
+			return errors.New("the delegation token was expired, or its lifetime was shortened")
+		}
+		return nil
+	}
 }
 
 // scramClient uses franz-go's implementation, which has Kafka's tokenauth extension.

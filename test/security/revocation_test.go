@@ -1,0 +1,120 @@
+package security
+
+import (
+	"encoding/base64"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+// session is a client that has logged in, and cannot replace its connection unnoticed.
+type session struct {
+	t      *testing.T
+	seed   *kgo.Broker
+	opened atomic.Int32
+}
+
+func (s *session) OnBrokerConnect(kgo.BrokerMetadata, time.Duration, net.Conn, error) {
+	s.opened.Add(1)
+}
+
+func (n *node) session(t *testing.T, opts ...kgo.Opt) *session {
+	t.Helper()
+	s := &session{t: t}
+	s.seed = connect(t, n.addr, append(opts, kgo.WithHooks(s))...).SeedBrokers()[0]
+	check(t, s.use())
+	return s
+}
+
+// use fails unless the session's first connection serves a request.
+func (s *session) use() error {
+	_, err := s.seed.Request(bounded(s.t), &kmsg.MetadataRequest{})
+	if err == nil && s.opened.Load() > 1 {
+		return errors.New("the client had to connect again")
+	}
+	return err
+}
+
+func (s *session) expectEnd(what string) {
+	s.t.Helper()
+	eventually(s.t, what, func() error { return refused(s.use()) })
+}
+
+func TestDeletedCredentialClosesItsConnections(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	admin := kadm.NewClient(connect(t, n.addr, plainLogin("bob", secret)))
+	tokenSession := func() (*session, []byte) {
+		token, err := admin.CreateDelegationToken(bounded(t), kadm.CreateDelegationToken{})
+		check(t, err)
+		auth := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}
+		eventually(t, "the token is known", func() error { return n.admits(t, kgo.SASL(auth.AsSha256Mechanism())) })
+		return n.session(t, kgo.SASL(auth.AsSha256Mechanism())), token.HMAC
+	}
+	expired, expiredHMAC := tokenSession()
+	shortened, shortenedHMAC := tokenSession()
+	renewed, renewedHMAC := tokenSession()
+	deleted, changed := n.session(t, kgo.SASL(alice.AsSha256Mechanism())), n.session(t, kgo.SASL(alice.AsSha512Mechanism()))
+
+	alter := []string{"configs", "--bootstrap-server", n.Bootstrap, "--alter", "--user", "alice"}
+	tool(t, append(alter, "--add-config", "SCRAM-SHA-512=[password=new]")...)
+	_, err := admin.RenewDelegationToken(bounded(t), renewedHMAC, 48*time.Hour)
+	check(t, err)
+	_, err = admin.ExpireDelegationToken(bounded(t), expiredHMAC, -time.Second)
+	check(t, err)
+	expired.expectEnd("the expired token's connection closes")
+	_, err = admin.ExpireDelegationToken(bounded(t), shortenedHMAC, time.Hour)
+	check(t, err)
+	shortened.expectEnd("the session that would outlast its token closes")
+	check(t, deleted.use())
+	tool(t, append(alter, "--delete-config", "SCRAM-SHA-256")...)
+	deleted.expectEnd("the deleted user's connection closes")
+	n.WaitFor(t, "access revoked")
+	check(t, changed.use())
+	check(t, renewed.use())
+}
+
+// The removed user sends nothing more, as a consumer does that waits in a long Fetch.
+func TestUserRemovedFromAnAddedListenerIsDisconnected(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	added, listeners := n.extra(t, "ADDED", "SASL_PLAINTEXT", "SASL_PLAINTEXT")
+	const users = "listener.name.added.plain." + plainModule
+	tool(t, n.alterArgs(t, listeners, "listener.name.added.sasl.enabled.mechanisms=PLAIN", users+` user_alice="`+secret+`" user_bob="`+secret+`";`)...)
+	eventually(t, "the listener opens", func() error { return added.admits(t, plainLogin("bob", secret)) })
+	removed, stays := dialRaw(t, added.addr), added.session(t, plainLogin("bob", secret))
+	if r := removed.login("alice"); r.ErrorCode != 0 {
+		t.Fatalf("the login fails: %+v", r)
+	}
+	tool(t, n.alterArgs(t, users+` user_bob="changed";`)...)
+	if _, err := removed.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("the removed user's connection: %v, want its end", err)
+	}
+	check(t, stays.use())
+}
+
+func TestRemovedAuthorityClosesItsConnections(t *testing.T) {
+	t.Parallel()
+	own, first, second := newPKI(t), newPKI(t), newPKI(t)
+	n := start(t, "SSL", own.settings(own.issue("node", time.Hour)), "ssl.client.auth=required",
+		clients+"ssl.truststore.location="+file(t, string(own.authority.PEM), string(first.authority.PEM), string(second.authority.PEM)))
+	signedBy := func(p *pki) *session { return n.session(t, kgo.DialTLSConfig(own.config(p.issue("alice", time.Hour)))) }
+	stays, bySetting, byFile := signedBy(own), signedBy(first), signedBy(second)
+
+	fewer := file(t, string(own.authority.PEM), string(second.authority.PEM))
+	tool(t, n.alterArgs(t, clients+"ssl.truststore.location="+fewer)...)
+	bySetting.expectEnd("the connection closes after a change of the setting")
+	check(t, byFile.use())
+	check(t, os.Rename(file(t, string(own.authority.PEM)), fewer))
+	byFile.expectEnd("the connection closes after a change of the file")
+	check(t, stays.use())
+}
