@@ -16,9 +16,22 @@ var ErrLocked = errors.New("locked by another process")
 // its permissions, and not a faulty disk.
 var ErrDirectoryRename = errors.New("the file system refuses to rename a directory")
 
+// Public is a flag for the mode of a new file or directory that holds no record and no secret, and that
+// other accounts need. Without it, they get no access, whatever the mode and the umask allow.
+const Public = fs.ModeTemporary
+
+// CreationMode returns the permissions with which an FS creates a file or a directory; see Public.
+func CreationMode(perm fs.FileMode) fs.FileMode {
+	if perm&Public != 0 {
+		return perm.Perm()
+	}
+	return perm &^ 0o007
+}
+
 // FS is a file system with POSIX durability rules: a file's contents survive a crash after an fsync
 // of the file, and its name after an fsync of the directory. Errors are those of package os, such
-// as *fs.PathError and fs.ErrNotExist.
+// as *fs.PathError and fs.ErrNotExist. New files and directories are closed to other accounts (CreationMode),
+// and existing ones keep their modes.
 type FS interface {
 	// Open takes the flags of os.OpenFile.
 	Open(name string, flag int, perm fs.FileMode) (File, error)

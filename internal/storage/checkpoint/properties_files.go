@@ -143,7 +143,8 @@ func WriteMetaProperties(fsys env.FS, dir string, p MetaProperties, now time.Tim
 	if p.Version > 0 || p.ClusterID != "" {
 		fmt.Fprintf(&b, "cluster.id=%s\n", escapeProperty(p.ClusterID))
 	}
-	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.MetaPropertiesFile), []byte(b.String()), 0o644)
+	// A broker must be able to read it after root has formatted the broker's directory.
+	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.MetaPropertiesFile), []byte(b.String()), 0o644|env.Public)
 }
 
 // escapeProperty escapes a value so that java.util.Properties reads it back unchanged.
