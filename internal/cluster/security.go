@@ -57,7 +57,7 @@ func (p *plan) secure(fsys env.FS) error {
 	if s.protocol() == config.Plaintext {
 		return nil
 	}
-	if err := fsys.MkdirAll(p.o.Dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(p.o.Dir, 0o755|env.Public); err != nil {
 		return err
 	}
 	p.set("security.inter.broker.protocol", s.protocol())
@@ -102,7 +102,7 @@ func (p *plan) addTLS(fsys env.FS) (string, error) {
 	p.set("ssl.truststore.type", "PEM")
 	p.set("ssl.truststore.location", escapePath(trustStore))
 	return "ssl.truststore.type=PEM\nssl.truststore.location=" + escapePath(trustStore) + "\n",
-		errors.Join(env.WriteFileAtomic(fsys, trustStore, authority.PEM, 0o644), env.WriteFileAtomic(fsys, keyStore, keys, 0o600))
+		errors.Join(env.WriteFileAtomic(fsys, trustStore, authority.PEM, 0o644|env.Public), env.WriteFileAtomic(fsys, keyStore, keys, 0o600))
 }
 
 // plainText is what can stand in a properties file, in JAAS and in --add-scram without escapes.

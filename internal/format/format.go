@@ -129,7 +129,7 @@ func (f *formatting) format(dir string) (kind string, err error) {
 			}
 		}
 	}
-	if err := makeDir(f.fsys, dir); err != nil {
+	if err := makeDir(f.fsys, dir, 0o750); err != nil {
 		return kind, err
 	}
 	if dir == f.o.Config.MetadataLogDir && f.o.Config.HasRole(config.RoleController) {
@@ -156,18 +156,19 @@ func (f *formatting) writeSnapshot(dir string) error {
 }
 
 // makeDir makes a folder, and those above it that are missing, so that a crash does not lose their names.
-func makeDir(fsys env.FS, dir string) error {
+func makeDir(fsys env.FS, dir string, perm fs.FileMode) error {
 	_, err := fsys.Stat(dir)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	parent := filepath.Dir(dir)
 	if parent != dir {
-		if err := makeDir(fsys, parent); err != nil {
+		// The node's user must get through them, also if it is given only the log directory later.
+		if err := makeDir(fsys, parent, 0o755|env.Public); err != nil {
 			return err
 		}
 	}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, perm); err != nil {
 		return fmt.Errorf("make log directory: %w", err)
 	}
 	return fsys.SyncDir(parent)

@@ -177,7 +177,7 @@ func copyDir(fsys env.FS, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := makeDir(fsys, to); err != nil {
+	if err := makeDir(fsys, to, 0o750); err != nil {
 		return err
 	}
 	for _, e := range entries {

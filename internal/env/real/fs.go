@@ -26,7 +26,7 @@ func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 		kind = d.writes
 	}
 	defer kind.take().release()
-	f, err := openFile(name, flag, perm)
+	f, err := openFile(name, flag, env.CreationMode(perm))
 	if err != nil {
 		return nil, err
 	}
@@ -43,12 +43,12 @@ func (o osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 
 func (o osFS) Mkdir(name string, perm fs.FileMode) error {
 	defer o.disks.of(name).writes.take().release()
-	return os.Mkdir(name, perm)
+	return os.Mkdir(name, env.CreationMode(perm))
 }
 
 func (o osFS) MkdirAll(name string, perm fs.FileMode) error {
 	defer o.disks.of(name).writes.take().release()
-	return os.MkdirAll(name, perm)
+	return os.MkdirAll(name, env.CreationMode(perm))
 }
 
 func (o osFS) Remove(name string) error {
@@ -92,7 +92,7 @@ func (o osFS) SyncDir(name string) error {
 func (osFS) FileLimit() int { return int(cmp.Or(OpenFileLimit(), math.MaxInt32)) }
 
 func (osFS) Lock(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o640)
 	if err != nil {
 		return nil, err
 	}

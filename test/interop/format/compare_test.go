@@ -257,7 +257,7 @@ func (s *story) files() string {
 		}
 		info, err := e.Info()
 		name, _ := filepath.Rel(s.dir, path)
-		fmt.Fprintf(&b, "%s %s", info.Mode(), name)
+		fmt.Fprintf(&b, "%s %s", info.Mode()&^0o007, name) // only Kafka leaves its files open to other accounts
 		if strings.HasSuffix(name, ".checkpoint") {
 			fmt.Fprintf(&b, " %d bytes", info.Size())
 		}
