@@ -96,7 +96,7 @@ func (w *world) send(listener, user string, req protocol.Request, version int16)
 		delete(w.conns, who)
 		return nil
 	}
-	body, resp := make([]byte, size), protocol.NewResponse(key)
+	body, resp := make([]byte, size), newResponse(key)
 	_, err := io.ReadFull(c, body)
 	d := wire.NewDecoder(body)
 	check(w.t, errors.Join(err, protocol.NewResponseHeader().Decode(d, protocol.ResponseHeaderVersion(key, version)), resp.Decode(d, version)))
