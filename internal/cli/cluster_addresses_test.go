@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -67,6 +68,33 @@ func TestClusterAdvertisesItsHostOnASecondListener(t *testing.T) {
 			"--command-config", filepath.Join(dir, "client.properties"))
 		if strings.Count(got, host) != 2 {
 			t.Errorf("the brokers behind %s are not both on %s:\n%s", bootstrap, host, got)
+		}
+	}
+}
+
+func TestOpenClusterSaysSoAndReadsNoFileForAClient(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "--brokers=1", "--controllers=0", "--host=localhost", "--bind=127.0.0.1")
+	if greeting := strings.Join(c.lines, "\n"); !strings.Contains(greeting, "Anybody who can reach 127.0.0.1 can read") {
+		t.Errorf("the greeting hides that the cluster is open:\n%s", greeting)
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "key"), []byte("hunter2"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	provider := "config.providers=d,config.providers.d.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider"
+	for settings, refusal := range map[string]string{
+		provider: "would let clients read the files",
+		provider + ",log.cleaner.threads=${d:" + dir + ":key}": "log.cleaner.threads", // its error would quote the value
+	} {
+		var out strings.Builder
+		args := []string{"ottla", "configs", "--bootstrap-server", c.bootstrap, "--alter", "--broker", "1", "--add-config-file", filepath.Join(dir, "change")}
+		if err := os.WriteFile(args[len(args)-1], []byte(strings.ReplaceAll(settings, ",", "\n")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		code := run(t.Context(), args, strings.NewReader(""), &out, &out)
+		if code == 0 || !strings.Contains(out.String(), refusal) || strings.Contains(out.String(), "hunter2") {
+			t.Errorf("%s: exit code %d, want a refusal with %q:\n%s", settings, code, refusal, &out)
 		}
 	}
 }

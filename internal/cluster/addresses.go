@@ -163,6 +163,15 @@ func (c *Cluster) RemoteBootstrapServers() string {
 	return strings.Join(list, ",")
 }
 
+// OpenRemoteAddress returns the IP address on which the listeners of Options.Remote admit clients without
+// a login; empty if there is none.
+func (c *Cluster) OpenRemoteAddress() string {
+	if c.security.SASL {
+		return ""
+	}
+	return split(c.Nodes[0].remoteBindAddr).Host
+}
+
 // split takes apart an address of a node. An empty one has no host and the port 0.
 func split(addr string) config.HostPort {
 	u := url.URL{Host: addr}

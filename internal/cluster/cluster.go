@@ -161,7 +161,7 @@ func (c *Cluster) create(e env.Env) error {
 	if err := c.choosePorts(); err != nil {
 		return err
 	}
-	if err := e.FS().MkdirAll(c.o.Dir, 0o755); err != nil { // otherwise every node would report the error
+	if err := e.FS().MkdirAll(c.o.Dir, 0o755|env.Public); err != nil { // otherwise every node would report the error
 		return err
 	}
 	p := &plan{o: c.o}
@@ -213,6 +213,7 @@ func (c *Cluster) load(fsys env.FS, isEarlierRun bool) (err error) {
 		if n.cfg, err = config.Load(path, text, overrides...); err != nil {
 			return err
 		}
+		n.cfg.FixesProviders = true
 		if err := n.checkNotCopied(fsys); err != nil {
 			return err
 		}

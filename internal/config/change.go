@@ -28,6 +28,9 @@ func (l Layers) CheckChange(next Layers, level Level) error {
 			continue
 		}
 		written = append(written, key)
+		if l.Node.FixesProviders && strings.HasPrefix(key, providersKey) {
+			return fmt.Errorf("%s would let clients read the files of a development cluster's machine; declare the provider with --override", key)
+		}
 		if err := checkClassNames(key, value); err != nil {
 			return err
 		}

@@ -55,6 +55,15 @@ func FromVariable(name, key, value string) Entry {
 	return e
 }
 
+// ChangesDefault reports whether an entry is a setting, and gives it another value than it has unless it is set.
+func ChangesDefault(e Entry) bool {
+	if d := Lookup(ScopeNode, e.Key); d != nil && !d.Null {
+		value, err := d.Parse(e.Value)
+		return err != nil || value != d.Default
+	}
+	return known(e.Key) || knownToPlugin(e.Key)
+}
+
 // cutLogicalLine cuts text at the first line break that no backslash precedes.
 func cutLogicalLine(text string) (line, rest string) {
 	for i := 0; i < len(text); i++ {

@@ -40,6 +40,9 @@ type Node struct {
 	QuorumBootstrapServer []HostPort
 	// Unknown are given keys that Kafka 4.4.0 does not know, sorted. They are ignored.
 	Unknown []Entry
+	// FixesProviders keeps dynamic settings from declaring config providers, with which a client could read
+	// every file of the node's user. A node that a developer has started without a file of their own sets it.
+	FixesProviders bool
 }
 
 // New checks entries (later ones win) and returns the node's configuration. The error joins every problem found, each

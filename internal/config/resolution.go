@@ -50,8 +50,10 @@ func (l Layers) Resolve() *Resolution {
 	for key, e := range l.Node.originals {
 		declared[key] = e.Value
 	}
-	maps.Copy(declared, l.Cluster)
-	maps.Copy(declared, l.Broker)
+	if !l.Node.FixesProviders {
+		maps.Copy(declared, l.Cluster)
+		maps.Copy(declared, l.Broker)
+	}
 	p, undeclared := declaredProviders(declared)
 	r := &Resolution{map[storedKey]resolved{}}
 	for _, level := range []Level{ClusterLevel, BrokerLevel} {

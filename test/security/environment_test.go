@@ -71,21 +71,31 @@ func TestURLsAreShownWithoutCredentials(t *testing.T) {
 	collector := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
 	url := "http://user:" + secret + "@" + collector + "/v1/metrics?key=" + secret
 	n := start(t, "PLAINTEXT", "ottla.telemetry.otlp.url="+url, clients+"sasl.oauthbearer.jwks.endpoint.url="+url)
-	tool(t, n.alterArgs(t, "sasl.oauthbearer.token.endpoint.url="+url)...)
+	tool(t, n.alterArgs(t, "listener.name.later.sasl.oauthbearer.token.endpoint.url="+url)...)
 	if out := tool(t, "configs", "--bootstrap-server", n.Bootstrap, "--describe", "--all", "--broker", "1"); !strings.Contains(out, "=http://[hidden]@"+collector+"/v1/metrics?[hidden]") {
 		t.Errorf("the URL is not described:\n%s", out)
 	}
 }
 
-func TestKafkasScriptNamesTheVariablesThatOverrideItsFile(t *testing.T) {
+func TestVariablesThatOverrideTheFileAreRefusedOrLogged(t *testing.T) {
+	t.Parallel()
 	c := servertest.New(t, "log.retention.hours=168")
 	c.Format(t)
-	script := filepath.Join(t.TempDir(), "kafka-server-start.sh")
-	check(t, os.Symlink(servertest.Binary(t), script))
-	s := servertest.LaunchProgram(t, "env", "KAFKA_LOG_RETENTION_HOURS=1", "KAFKA_SSL_KEY_PASSWORD="+secret, script, c.Properties)
-	s.WaitFor(t, "Kafka Server started")
-	contains(t, "the log", s.Log(), "KAFKA_LOG_RETENTION_HOURS,KAFKA_SSL_KEY_PASSWORD")
-	if strings.Contains(s.Log(), secret) {
-		t.Error("the log shows a secret")
+	ottla, script := servertest.Binary(t), filepath.Join(t.TempDir(), "kafka-server-start.sh")
+	check(t, os.Symlink(ottla, script))
+	launch := func(until string, words ...string) string {
+		s := servertest.LaunchProgram(t, "env", append([]string{"KAFKA_LOG_RETENTION_HOURS=1", "KAFKA_SSL_KEY_PASSWORD=" + secret}, words...)...)
+		defer s.Kill()
+		s.WaitFor(t, until)
+		if strings.Contains(s.Log(), secret) {
+			t.Error("the output shows a secret")
+		}
+		return s.Log()
 	}
+	launch("would ignore: KAFKA_LOG_RETENTION_HOURS, KAFKA_SSL_KEY_PASSWORD", script, c.Properties)
+	const logged = "overrides the configuration file (variable=KAFKA_LOG_RETENTION_HOURS, key=log.retention.hours"
+	contains(t, "the log in the image", launch("Starting node", "OTTLA_CONTAINER=true", script, c.Properties), logged)
+	contains(t, "the log of ottla server", launch("Starting node", ottla, "server", c.Properties), logged)
+	c.Start(t)
+	launch("BLOCK   the variable KAFKA_LOG_RETENTION_HOURS", ottla, "migrate", "check", c.Properties, "--bootstrap-server", c.Bootstrap)
 }

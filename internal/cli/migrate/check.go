@@ -68,7 +68,7 @@ type checker struct {
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
-	cfg, overriding, err := serve.LoadConfig(cmd, args)
+	cfg, refused, err := serve.LoadConfig(cmd, args)
 	if command.IsUsage(err) {
 		return err
 	}
@@ -81,8 +81,9 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		c.memory = int64(mib) << 20
 	}
 	c.refuse(err)
-	for _, name := range overriding {
-		c.add(warn, "the variable %s overrides the file in Ottla, but kafka-server-start.sh of Kafka ignores it; unset it, or write its value into the file", name)
+	for _, name := range refused {
+		c.add(block, "the variable %s changes a setting of the file, which Kafka ignores and Ottla's kafka-server-start.sh refuses; "+
+			"unset it, or write its value into the file", name)
 	}
 	if toKafka, _ := cmd.Flags().GetBool("to-kafka"); toKafka {
 		if err == nil {

@@ -171,7 +171,7 @@ func TestAVariableThatOverridesTheFileIsNamed(t *testing.T) {
 	c := ottlatest.Start(t)
 	t.Setenv("KAFKA_LOG_RETENTION_HOURS", "1")
 	t.Setenv("KAFKA_SSL_KEY_PASSWORD", "hunter2")
-	out := expect(t, c, "", "log.retention.hours=168", 0, "WARN    the variable KAFKA_LOG_RETENTION_HOURS overrides")
+	out := expect(t, c, "", "log.retention.hours=168", 1, "BLOCK   the variable KAFKA_LOG_RETENTION_HOURS changes")
 	if !strings.Contains(out, "KAFKA_SSL_KEY_PASSWORD") || strings.Contains(out, "hunter2") {
 		t.Errorf("the variable with a secret:\n%s", out)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/signal"
 	"strings"
@@ -259,6 +260,13 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 	}
 	if remote := c.RemoteBootstrapServers(); remote != "" {
 		fmt.Fprintf(s.Out, "Containers and other machines connect to %s\n", remote)
+	}
+	if ip, err := netip.ParseAddr(c.OpenRemoteAddress()); err == nil {
+		place, remedy := ip.String(), "--secure"
+		if ip.IsUnspecified() {
+			place, remedy = "any of this machine's addresses", "--bind or --secure"
+		}
+		fmt.Fprintf(s.Out, "Anybody who can reach %s can read, change and delete everything in the cluster; limit that with %s.\n", place, remedy)
 	}
 	where := "its data will be gone when it ends"
 	if kept {

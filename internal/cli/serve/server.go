@@ -106,10 +106,14 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if err != nil {
 		return setupError{serverErrors(err)}
 	}
+	if err := settings.checkVariables(); s.AsKafka && err != nil {
+		return setupError{serverErrors(err)}
+	}
 	cfg, err := config.Load(settings.path, settings.text, settings.more...)
 	if err != nil {
 		return setupError{serverErrors(rootCause(err))}
 	}
+	cfg.FixesProviders = settings.builtIn()
 	var level slog.Level
 	if level.UnmarshalText([]byte(logLevel)) != nil {
 		return command.Usagef("--log-level %s: use debug, info, warn or error", logLevel)
@@ -121,10 +125,7 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 		return serverErrors(err)
 	}
 	slog.SetDefault(log)
-	if names := settings.overridingVariables(); s.AsKafka && len(names) > 0 {
-		log.Warn("Environment variables override the configuration file; Kafka's script ignores them, so unset those that you do not mean",
-			"variables", strings.Join(names, ","), "file", settings.path)
-	}
+	settings.logOverrides(log)
 	if len(settings.ignoredLevels) > 0 {
 		log.Warn("Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels", "levels", settings.ignoredLevels)
 	}
@@ -269,8 +270,8 @@ type settings struct {
 func (s settings) builtIn() bool { return s.path == "" && len(s.text) > 0 }
 
 // LoadConfig returns the configuration that ottla server would have with the same arguments and
-// environment, and the variables that override its file. It is a usage error if they give none.
-func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, overriding []string, _ error) {
+// environment, and the variables that kafka-server-start.sh would refuse. It is a usage error if they give none.
+func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, refused []string, _ error) {
 	s, err := readSettings(cmd, args)
 	if err != nil {
 		return nil, nil, command.Usage(err.Error())
@@ -279,7 +280,7 @@ func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, overriding [
 		return nil, nil, command.Usage("the node's server.properties is missing")
 	}
 	cfg, err := config.Load(s.path, s.text, s.more...)
-	return cfg, s.overridingVariables(), err
+	return cfg, s.forgottenVariables(), err
 }
 
 // readSettings collects file, environment and flags.
