@@ -61,7 +61,8 @@ func TestACLHostsThatWouldNotBeEnforced(t *testing.T) {
 	tool(t, "features", "--bootstrap-server", c.Bootstrap, "upgrade", "--release-version", "4.4")
 	tool(t, deny("10.0.0.0/8")...)
 	toolFails(t, "is not one CIDR range", deny("127.0.0.0/8,10.0.0.0/8")...)
-	tool(t, deny("db.example")...)
+	toolFails(t, "can match no client", deny("db.example")...)
+	tool(t, "acls", "--bootstrap-server", c.Bootstrap, "--add", "--topic", "t", "--allow-principal", "User:a", "--allow-host", "db.example")
 	s.WaitFor(t, "ACLs match no client")
 }
 

@@ -37,6 +37,18 @@ func (t *acls) checkNames(wanted *aclEntries) error {
 	return nil
 }
 
+// checkDeniedHosts refuses a denial for a host name, because brokers compare only addresses.
+func checkDeniedHosts(wanted *aclEntries) error {
+	for _, r := range wanted.resources {
+		for _, e := range wanted.of[r] {
+			if b := (acl.Binding{Host: e.host, Permission: e.permission}); e.permission == acl.Deny && b.MatchesNoHost() {
+				return fmt.Errorf("a denial for the host %q can match no client; give an IP address or a CIDR range", e.host)
+			}
+		}
+	}
+	return nil
+}
+
 // suffixFor makes a name of a prefix such as ".", which is no legal name by itself.
 func suffixFor(r aclResource) string {
 	if r.pattern == acl.Prefixed && strings.Trim(r.name, ".") == "" {
