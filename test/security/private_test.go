@@ -59,6 +59,10 @@ var privateTrials = map[int]trial{
 	20332: tryLineage,
 	20341: denied("controller", 4, with(protocol.NewBrokerRegistrationRequest(), (*protocol.BrokerRegistrationRequest).SetEnforcesMirrors)),
 	20342: denied("controller", 4, with(protocol.NewBrokerRegistrationRequest(), (*protocol.BrokerRegistrationRequest).SetCrashed)),
+	20343: denied("controller", 4, with(protocol.NewBrokerRegistrationRequest(), func(r *protocol.BrokerRegistrationRequest) {
+		r.UnknownTags = protocol.WithBrokerFile(nil, "{}")
+	})),
+	20344: denied("controller", 1, protocol.NewBrokerHeartbeatRequest()),
 	20360: denied("controller", 0, protocol.NewEnvelopeRequest()),
 	20371: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Logs: []protocol.ReportedLog{{}}}),
 
