@@ -154,7 +154,8 @@ func isDenial(resp protocol.Response) (found bool) {
 
 // privateTags returns the numbers of the tagged fields that Kafka's schemas lack.
 func privateTags(v reflect.Value) (numbers []int) {
-	switch v = reflect.Indirect(v); {
+	v = reflect.Indirect(v)
+	switch {
 	case v.Kind() == reflect.Slice:
 		for i := range v.Len() {
 			numbers = append(numbers, privateTags(v.Index(i))...)
@@ -277,7 +278,9 @@ func tryReplicaIDs(w *world, user string) {
 		old := w.request(protocol.KeyFetch, 12, commonVariants[0]).(*protocol.FetchRequest)
 		offsets := w.request(protocol.KeyListOffsets, 9, commonVariants[0]).(*protocol.ListOffsetsRequest)
 		epochs := w.request(protocol.KeyOffsetForLeaderEpoch, 4, commonVariants[0]).(*protocol.OffsetForLeaderEpochRequest)
-		old.ReplicaId, offsets.ReplicaId, epochs.ReplicaId = id, id, id
+		old.ReplicaId = id
+		offsets.ReplicaId = id
+		epochs.ReplicaId = id
 		w.expectDenial("broker", user, old, 12)
 		w.expectDenial("broker", user, offsets, 9)
 		w.expectDenial("broker", user, epochs, 4)

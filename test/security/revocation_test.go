@@ -104,11 +104,13 @@ func TestUserRemovedFromAnAddedListenerIsDisconnected(t *testing.T) {
 
 func TestRemovedAuthorityClosesItsConnections(t *testing.T) {
 	t.Parallel()
-	own, first, second := newPKI(t), newPKI(t), newPKI(t)
+	own := newPKI(t)
+	first, second := newPKI(t), newPKI(t)
 	n := start(t, "SSL", own.settings(own.issue("node", time.Hour)), "ssl.client.auth=required",
 		clients+"ssl.truststore.location="+file(t, string(own.authority.PEM), string(first.authority.PEM), string(second.authority.PEM)))
 	signedBy := func(p *pki) *session { return n.session(t, kgo.DialTLSConfig(own.config(p.issue("alice", time.Hour)))) }
-	stays, bySetting, byFile := signedBy(own), signedBy(first), signedBy(second)
+	stays := signedBy(own)
+	bySetting, byFile := signedBy(first), signedBy(second)
 
 	fewer := file(t, string(own.authority.PEM), string(second.authority.PEM))
 	tool(t, n.alterArgs(t, clients+"ssl.truststore.location="+fewer)...)
