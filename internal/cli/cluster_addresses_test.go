@@ -85,7 +85,7 @@ func TestOpenClusterSaysSoAndReadsNoFileForAClient(t *testing.T) {
 	provider := "config.providers=d,config.providers.d.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider"
 	for settings, refusal := range map[string]string{
 		provider: "would let clients read the files",
-		provider + ",log.cleaner.threads=${d:" + dir + ":key}": "log.cleaner.threads", // its error would quote the value
+		provider + ",log.cleaner.threads=${d:" + dir + ":key}": "log.cleaner.threads",
 	} {
 		var out strings.Builder
 		args := []string{"ottla", "configs", "--bootstrap-server", c.bootstrap, "--alter", "--broker", "1", "--add-config-file", filepath.Join(dir, "change")}
