@@ -102,7 +102,7 @@ func TestRecordsWithoutTimestampsAgeFromTheLastAppend(t *testing.T) {
 		l = m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1)
 		settings := indexedSettings(t)
 		settings.Own["retention.ms"] = "8000"
-		m.Configure("t", settings)
+		m.Configure("t", 1, settings)
 	})
 	for range 20 {
 		m.do(func() { m.appendAt(l, record.NoTimestamp) })

@@ -72,7 +72,7 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 		if _, err := m.Open(stray, uuid.UUID{2}, uuid.UUID{1}, defaults); !errors.Is(err, kerr.InconsistentTopicId) {
 			t.Errorf("opening the log of another topic id: %v", err)
 		}
-		m.Configure(stray.Topic, defaults)
+		m.Configure(stray.Topic, int(stray.Partition)+1, defaults)
 	})
 	m.w.RunFor(time.Hour)
 	expect(kept, 0, 0)

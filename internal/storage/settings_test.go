@@ -110,7 +110,7 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 					key, value, _ := strings.Cut(one, "=")
 					own[key] = value
 				}
-				m.Configure("t", config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: own})
+				m.Configure("t", 1, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: own})
 			})
 			if problem := check(m, l); problem != "" {
 				t.Error(problem)

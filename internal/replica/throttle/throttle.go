@@ -10,9 +10,6 @@ package throttle
 
 import (
 	"math"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -136,13 +133,4 @@ func (t *Throttle) take(n int, mayWaitForTurn bool) {
 	if mayWaitForTurn && t.tokens < float64(t.rate)*t.window.Seconds()/2 {
 		t.drainedAt = t.refilledAt
 	}
-}
-
-// Includes reports whether a topic's list of throttled replicas covers one replica. The list holds
-// "*" or partition:broker pairs.
-func Includes(list []string, partition, broker int32) bool {
-	return slices.Contains(list, "*") || slices.ContainsFunc(list, func(s string) bool {
-		partitionText, brokerText, _ := strings.Cut(strings.TrimSpace(s), ":")
-		return partitionText == strconv.Itoa(int(partition)) && brokerText == strconv.Itoa(int(broker))
-	})
 }

@@ -332,14 +332,20 @@ func (m *Manager) logConfig(settings config.Topic) storage.LogConfig {
 	return storage.LogConfigFrom(settings, m.dynamic.Load().producerExpiry)
 }
 
-// Configure changes the settings of the logs of a topic. It skips a log that was loaded from disk
-// and has not been passed through OpenAll yet, because that log may belong to a deleted topic of
+// Configure changes the settings of the logs of a topic that has so many partitions. It skips a log that was
+// loaded from disk and has not been passed through OpenAll yet, because that log may belong to a deleted topic of
 // the same name.
-func (m *Manager) Configure(topic string, settings config.Topic) {
+func (m *Manager) Configure(topic string, partitions int, settings config.Topic) {
+	if m.Stopped() {
+		return
+	}
 	cfg := m.logConfig(settings)
-	for _, e := range m.all() {
-		if e.log.TopicPartition().Topic == topic && !e.log.Config().Provisional {
-			e.log.Configure(cfg)
+	for index := range int32(partitions) {
+		tp := storage.TopicPartition{Topic: topic, Partition: index}
+		for _, e := range []*entry{m.find(tp, currentLog), m.find(tp, futureLog)} {
+			if e != nil && !e.log.Config().Provisional {
+				e.log.Configure(cfg)
+			}
 		}
 	}
 }
