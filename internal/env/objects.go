@@ -3,7 +3,6 @@ package env
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"time"
 )
 
@@ -59,8 +58,6 @@ type ObjectStoreOptions struct {
 	Rand                 Rand  // for the jitter of retries; nil retries at once
 	// KeepsCPU is for a process that serves no clients. Otherwise an upload yields the CPU to waiting threads.
 	KeepsCPU bool
-	// Umask has the permissions that new files and directories below Dir lack, besides those of the process's umask.
-	Umask fs.FileMode
 	// OnDelay, if set, is called for a failure that does not end its request: the store retries,
 	// keeps waiting, or keeps using its current credentials. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)

@@ -26,7 +26,6 @@ func Open(e env.Env, url string, properties map[string]string, onDelay func(env.
 	}
 	o := Options(e, r, onDelay)
 	o.KeepsCPU = true
-	o.Umask = 0o027 // a backup has all records of a cluster; ottla-backup.service has the same mask
 	store, err := e.OpenObjectStore(o)
 	if err != nil {
 		return nil, err

@@ -23,9 +23,8 @@ import (
 // which is safe because tiered storage reads an object only after it has recorded the upload as
 // finished. PutIfAbsent writes a file in uploadsDir, and renames it while it holds a file lock.
 type directory struct {
-	fsys  env.FS
-	root  string
-	umask fs.FileMode
+	fsys env.FS
+	root string
 
 	cleanup, lockCreated sync.Once
 	renaming             sync.Mutex // spares the writers of one process the polling for the file lock
@@ -92,8 +91,8 @@ func (d *directory) removeAbandonedUploads() {
 func (d *directory) write(r request, key string, body *io.SectionReader) error {
 	var f env.File
 	err := r.call(func(attempt) (err error) {
-		if err = d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755&^d.umask); err == nil {
-			f, err = d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644&^d.umask)
+		if err = d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err == nil {
+			f, err = d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 		}
 		return fileError(err)
 	})
@@ -123,7 +122,7 @@ func (d *directory) renameIfAbsent(ctx context.Context, temporary, key string) e
 	if _, err := d.fsys.Stat(d.path(key)); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, env.ErrObjectExists)
 	}
-	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755&^d.umask); err != nil {
+	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err != nil {
 		return err
 	}
 	return d.fsys.Rename(d.path(temporary), d.path(key))
@@ -131,7 +130,7 @@ func (d *directory) renameIfAbsent(ctx context.Context, temporary, key string) e
 
 // createLock gives the lock file the mode of the objects.
 func (d *directory) createLock() {
-	if f, err := d.fsys.Open(d.path(uploadsLock), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644&^d.umask); err == nil {
+	if f, err := d.fsys.Open(d.path(uploadsLock), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644); err == nil {
 		_ = f.Close() // it is empty, and Lock reports a broken directory
 	}
 }

@@ -63,7 +63,7 @@ func Open(
 	authorities ...*x509.Certificate,
 ) (env.ObjectStore, error) {
 	s := &store{
-		opts: o, backend: &directory{fsys: fsys, root: o.Dir, umask: o.Umask}, deliver: deliver, yield: yield,
+		opts: o, backend: &directory{fsys: fsys, root: o.Dir}, deliver: deliver, yield: yield,
 		stallTimeout: stallTimeout, keepAliveTimeout: keepAliveTimeout,
 	}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
