@@ -76,7 +76,7 @@ func newSubcommand(s *command.Streams, use, short string, fn func(*session) erro
 		}
 		for _, key := range slices.Sorted(maps.Keys(properties)) {
 			if strings.HasSuffix(key, ".endpoint.url") && strings.TrimSpace(properties[key]) == "" {
-				fmt.Fprintf(s.Err, "Warning: %s is empty in %s, so requests go to the cloud provider's public endpoint.\n", key, file)
+				return fmt.Errorf("%s is empty in %s; give your store's address, or remove the line for the cloud provider's public endpoint", key, file)
 			}
 		}
 		e := real.New(real.Options{Logger: slog.New(logHandler(s.Err, logLevel(cmd)))})
