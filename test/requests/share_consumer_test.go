@@ -78,5 +78,5 @@ func TestAShareConsumerReleasesAWrapperThatItCannotReadToTheEnd(t *testing.T) {
 func TestAShareConsumerNamesAWrapperWithNoReadableByte(t *testing.T) {
 	t.Parallel()
 	n := startWithShareGroup(t, aroundWrapper([]byte("this is not gzip")))
-	checkShareConsumer(t, n, "--max-messages 2", 0, "Warning: cannot read a batch of topic t")
+	checkShareConsumer(t, n, "--max-messages 2", 1, "Warning: cannot read a batch of topic t")
 }

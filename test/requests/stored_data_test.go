@@ -28,10 +28,15 @@ func released(t *testing.T, name string) *servertest.Cluster {
 // consoleOutput is all that the console consumer prints for the first records of a topic.
 func (n *node) consoleOutput(topic string, records int) string {
 	n.t.Helper()
-	out, err := servertest.Ottla(n.t, "console-consumer", "--bootstrap-server", n.Bootstrap, "--topic", topic, "--partition", "0",
-		"--offset", "earliest", "--max-messages", fmt.Sprint(records), "--timeout-ms", "30000", "--formatter-property", "print.key=true")
+	out, err := n.runConsoleConsumer(topic, records)
 	is(n.t, "console-consumer: "+out, err, nil)
 	return out
+}
+
+func (n *node) runConsoleConsumer(topic string, records int) (string, error) {
+	n.t.Helper()
+	return servertest.Ottla(n.t, "console-consumer", "--bootstrap-server", n.Bootstrap, "--topic", topic, "--partition", "0",
+		"--offset", "earliest", "--max-messages", fmt.Sprint(records), "--timeout-ms", "30000", "--formatter-property", "print.key=true")
 }
 
 func releasedRecords(from, to int) string {
@@ -74,8 +79,8 @@ func TestTheConsoleConsumerStopsAtABadCRC(t *testing.T) {
 	is(t, "read", err, nil)
 	segment[len(segment)-1] ^= 1
 	is(t, "write", os.WriteFile(path, segment, 0o644), nil)
-	out := (&node{t, c, c.Start(t)}).consoleOutput("compacted", 100)
-	if !strings.HasPrefix(out, releasedRecords(0, 80)) || !strings.Contains(out, "the consumer stopped: a record batch of compacted-0 is invalid") {
+	out, err := (&node{t, c, c.Start(t)}).runConsoleConsumer("compacted", 100)
+	if err == nil || !strings.HasPrefix(out, releasedRecords(0, 80)) || !strings.Contains(out, "the consumer stopped: a record batch of compacted-0 is invalid") {
 		t.Error(out)
 	}
 }
