@@ -35,7 +35,8 @@ type ObjectStore interface {
 	Get(key string, maxBytes int64, done func([]byte, error))
 	// Delete removes an object. It is not an error if the object does not exist.
 	Delete(key string, done func(error))
-	// List returns all keys directly under a prefix that ends with a slash, sorted.
+	// List returns all keys directly under a prefix that is empty or ends with a slash, sorted. A directory store
+	// also returns the subdirectories there, even empty ones.
 	List(prefix string, done func([]string, error))
 	// ListAfter returns the first limit objects, at any depth, whose keys start with a prefix and sort
 	// after the key after, in byte order. Fewer than limit means that there are no more.

@@ -147,6 +147,46 @@ func TestDeleteRecordsGivesUpALostStore(t *testing.T) {
 	})
 }
 
+// The directory of the uploads outlives them, so it shows the right store when no object can.
+func TestBareMountPointIsWrongAfterAllUploadsHaveExpired(t *testing.T) {
+	playTiered(t, 1, nil, func(r *tierRun) {
+		r.Create(1)
+		r.Fill(2, 40)
+		r.Settle()
+		leader, wrong := r.Leading(), r.NewBucket("unmounted")
+		r.Start = r.Log(leader).LocalStartOffset()
+		r.deleteRecords(r.Start)
+		r.awaitEmptyStore()
+		r.restartWith(leader, wrong)
+		r.Fill(4, 40)
+		r.awaitCondition(leader, condition.RemoteSegmentMissing, true)
+		r.RunFor(20 * time.Second)
+		r.Expect(len(wrong.Objects) == 0, "the wrong store has %d objects", len(wrong.Objects))
+
+		r.restartWith(leader, nil)
+		r.Settle()
+		r.Check()
+	})
+}
+
+func TestLostObjectsStopNoUploadWhileTheStoreHasOthers(t *testing.T) {
+	playTiered(t, 1, nil, func(r *tierRun) {
+		r.Create(1)
+		r.Fill(2, 40)
+		r.Settle()
+		delete(r.Bucket().Objects, r.Objects.Keys(r.Remote().Segments[len(r.Remote().Segments)-1])[0])
+		r.Fill(4, 40)
+		r.Settle() // by the partition's oldest segment
+
+		r.Must(r.CreateTopic("other", 1, 1))
+		r.Await("the other topic exists", func() bool { return r.LeaderOf("other") != nil })
+		clear(r.Bucket().Objects)
+		r.plantUpload("other", r.NewestImage().Topics.ByName("other").ID)
+		r.Fill(6, 40)
+		r.Settle() // by the other topic
+	})
+}
+
 func TestDeletedTopicWaitsForTheRightStore(t *testing.T) {
 	playTiered(t, 1, nil, func(r *tierRun) {
 		r.Create(1)

@@ -28,7 +28,8 @@ type Bucket struct {
 	// Instead gives some machines, by their names, another bucket, as a missing mount does. It applies when they open the store.
 	Instead map[string]*Bucket
 
-	rand *Rand
+	rand           *Rand
+	topDirectories []string // that a directory store would have at its root
 }
 
 // Bucket returns the world's object store.
@@ -104,6 +105,9 @@ func (c bucketClient) Put(key string, body *io.SectionReader, done func(error)) 
 			data = data[:c.b.rand.IntN(len(data)+1)]
 		}
 		c.b.Objects[key] = data
+		if top, _, isNested := strings.Cut(key, "/"); isNested && !slices.Contains(c.b.topDirectories, top) {
+			c.b.topDirectories = append(c.b.topDirectories, top)
+		}
 		return nil
 	}, done)
 }
@@ -156,6 +160,10 @@ func (c bucketClient) Delete(key string, done func(error)) {
 func (c bucketClient) List(prefix string, done func([]string, error)) {
 	var keys []string
 	c.request("object list", func(bool) error {
+		if c.isDirectory && prefix == "" {
+			keys = slices.Sorted(slices.Values(c.b.topDirectories))
+			return nil
+		}
 		keys = slices.DeleteFunc(slices.Sorted(maps.Keys(c.b.Objects)), func(key string) bool { return !strings.HasPrefix(key, prefix) })
 		return nil
 	}, func(err error) { done(keys, err) })

@@ -89,11 +89,14 @@ const recordsSuffix = ".log"
 // Local is the layout of Kafka's LocalTieredStorage: one object per file.
 type Local struct{}
 
+// LocalDirectory is the directory below the root that has all objects of the Local layout.
+const LocalDirectory = "kafka-tiered-storage"
+
 var localSuffixes = [indexCount]string{".index", ".timeindex", ".snapshot", ".leader_epoch_checkpoint", ".txnindex"}
 
 // Prefix implements Layout.
 func (Local) Prefix(p catalog.PartitionID) string {
-	return "kafka-tiered-storage/" + fitName(p.Topic, fmt.Sprintf("-%d-%s", p.Partition, p.TopicID)) + "/"
+	return LocalDirectory + "/" + fitName(p.Topic, fmt.Sprintf("-%d-%s", p.Partition, p.TopicID)) + "/"
 }
 
 // Keys implements Layout.
