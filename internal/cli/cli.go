@@ -48,16 +48,16 @@ const echoDelay = 500 * time.Millisecond
 // watchSignals returns a context that the first SIGINT or SIGTERM ends. A second one ends the process.
 //
 // A tool that cleansUp must get to do so when its terminal or the reader of its output is gone. SIGHUP then
-// ends the context too, except under nohup, and neither SIGHUP nor SIGPIPE ever ends the process.
+// ends the context too, except under nohup, and never ends the process. SIGPIPE ends no tool; see watchedOutput.
 func watchSignals(cleansUp bool) (ctx context.Context, stop func()) {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	harmless := make(chan os.Signal, 1)
+	signal.Notify(harmless, syscall.SIGPIPE)
 	if !cleansUp {
 		ctx, stop = signal.NotifyContext(context.Background(), signals...)
 		context.AfterFunc(ctx, stop)
 		return ctx, stop
 	}
-	harmless := make(chan os.Signal, 1)
-	signal.Notify(harmless, syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 		signal.Notify(harmless, syscall.SIGHUP)
@@ -110,7 +110,8 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 	root.SetArgs(rest)
 	ctx, stop := newContext(toolOf(cmd))
 	defer stop()
-	output := &watchedOutput{to: stdout}
+	ctx, output := watchOutput(ctx, cmd, stdout)
+	defer output.endReader(nil)
 	if !runsNodes(cmd) { // a node inspects its log stream, and outlives that stream's failure
 		s.Out = output
 		root.SetOut(output)
@@ -122,7 +123,7 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 	if s.Helped && s.AsKafka && command.DialectOf(cmd) == command.JoptSimple {
 		return 1
 	}
-	if err == nil {
+	if err == nil || output.hasEnded(err) {
 		err = unfinished(s, cmd, output)
 	}
 	return command.Report(s, cmd, err)

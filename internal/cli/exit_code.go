@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,13 @@ func unfinished(s *command.Streams, cmd *cobra.Command, output *watchedOutput) e
 // recordReaders count as readers even in a group. They return an error if they cannot store the group's progress.
 var recordReaders = []string{"console-consumer", "console-share-consumer", "consumer-perf-test"}
 
+// printsOnly reports whether a command has no other result than its output. A consumer handles a closed pipe itself, and
+// the exit code of a check is its verdict.
+func printsOnly(cmd *cobra.Command) bool {
+	checks := []string{"health", "compare-replicas", "safe-to-stop", "verify", "check"}
+	return onlyReads(cmd) && !slices.Contains(recordReaders, cmd.Name()) && !slices.Contains(checks, cmd.Name())
+}
+
 // runsNodes reports whether a command can start a node.
 func runsNodes(cmd *cobra.Command) bool {
 	return slices.Contains([]string{"server", "cluster", "launch", "strimzi"}, cmd.Name())
@@ -39,11 +47,30 @@ func runsNodes(cmd *cobra.Command) bool {
 type watchedOutput struct {
 	to      io.Writer
 	failure atomic.Pointer[error] // never a closed pipe, whose reader has all that it wants
+
+	cmd       *cobra.Command
+	ctx       context.Context
+	endReader context.CancelCauseFunc
+}
+
+// watchOutput also returns the command's context. A closed pipe ends that if the command only reads, and any other
+// command finishes its change.
+func watchOutput(ctx context.Context, cmd *cobra.Command, to io.Writer) (context.Context, *watchedOutput) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	return ctx, &watchedOutput{to: to, cmd: cmd, ctx: ctx, endReader: cancel}
+}
+
+// hasEnded reports whether err only says that a closed pipe has ended a reader.
+func (o *watchedOutput) hasEnded(err error) bool {
+	return command.IsClosedPipe(context.Cause(o.ctx)) && (command.IsClosedPipe(err) || errors.Is(err, context.Canceled))
 }
 
 func (o *watchedOutput) Write(p []byte) (int, error) {
 	n, err := o.to.Write(p)
 	if errors.Is(err, syscall.EPIPE) || command.IsClosedPipe(err) {
+		if printsOnly(o.cmd) {
+			o.endReader(io.ErrClosedPipe)
+		}
 		return n, io.ErrClosedPipe
 	}
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -76,6 +77,15 @@ var exitCases = []exitCase{
 	{1, 1, "metadata-quorum add-controller", `node.id is not set`},
 	{1, 1, "metadata-quorum remove-controller -i 99 -d AAAAAAAAAAAAAAAAAAA99A", `VoterNotFound`},
 	{1, 1, "storage format --cluster-id AAAAAAAAAAAAAAAAAAA99A --config $DIR/absent", `absent`},
+	{1, 1, "storage format --standalone --cluster-id AAAAAAAAAAAAAAAAAAA99A --config $DIR/broken-$AS_KAFKA", `I/O error`},
+	{1, 1, "topics --alter --topic t0,absent --partitions 1", `topic absent does not exist`},
+	{1, 1, "topics --alter --topic t0 --partitions 2 --config retention.ms=1", `cannot be combined with --config`},
+	{1, 1, "consumer-groups --delete --all-groups --state Stable", `state`},
+	{1, 1, "consumer-groups --reset-offsets --all-groups --all-topics --to-latest --type consumer --execute", `type`},
+	{1, 1, "share-groups --delete --all-groups --state Stable", `state`},
+	{1, 1, "configs --alter --topic t0 --add-config retention.ms=9000000,retention.ms=1", `given twice`},
+	{1, 1, "acls --add --deny-principal user:a --topic a", `write "User:a"`},
+	{1, 1, "acls --add --deny-principal User:a,User:b --topic a", `repeat the flag`},
 	{1, 1, "server $DIR/absent", `absent`},
 
 	// Commands that only read keep the codes of Kafka's scripts.
@@ -88,6 +98,10 @@ var exitCases = []exitCase{
 	{1, 1, "narrow: acls --list", denied},
 	{1, 1, "delegation-tokens --describe", `DelegationTokenDisabled`},
 	{1, 0, "get-offsets --topic t0,solo", `t0:0:.*skipped partition solo-0`},
+	{1, 0, "get-offsets --topic-partitions t0:0,absent:0", `topic absent does not exist`},
+	{1, 0, "topics --describe --topic t0,absent", `topic absent does not exist`},
+	{1, 0, "log-dirs --describe", `from brokers 1`},
+	{1, 0, "broker-api-versions", `id: 1`},
 	{1, 1, "log-dirs --describe --broker-list 1,2", `broker 2`},
 	{1, 0, "consumer-groups --describe --group g0", `the lag is unknown`},
 	{1, 0, "consumer-groups --describe --group r0 --group absent", `absent`},
@@ -138,7 +152,10 @@ var exitCases = []exitCase{
 	{0, 0, "configs --alter --topic t0 --delete-config retention.bytes", `Completed`},
 	{0, 0, "console-consumer --topic t1 --timeout-ms 100", `no record arrived`},
 	{0, 0, "console-consumer --topic t0 --from-beginning >closed", `standard output is closed`},
+	{0, 0, "share-groups --delete --group absent", `GroupIdNotFound`},
+	{0, 0, "streams-groups --delete --group absent", `GroupIdNotFound`},
 	{0, 0, "topics --list >closed", ``},
+	{0, 0, "dump-log --files $METADATA/__cluster_metadata-0/00000000000000000000.log >closed", ``},
 
 	// Ottla's own commands.
 	{1, noScript, "health", `solo-0`},
@@ -241,6 +258,9 @@ func partlyBrokenCluster(t *testing.T) map[string]string {
 		"other.json":  `{"partitions":[{"topic":"t0","partition":0,"replicas":[2]}]}`,
 		"topics.json": `{"topics":[{"topic":"hidden"},{"topic":"t0"}]}`,
 
+		"broken-false": brokenDisk(dir, "a"),
+		"broken-true":  brokenDisk(dir, "b"),
+
 		"00000000000000000000.log": "torn",
 	} {
 		needs(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -271,6 +291,12 @@ func partlyBrokenCluster(t *testing.T) map[string]string {
 	return map[string]string{"DIR": dir, "BROKER": broker, "METADATA": filepath.Join(c.Node(101).Dir(), "data")}
 }
 
+// brokenDisk returns a controller's file whose second log directory cannot be read.
+func brokenDisk(dir, first string) string {
+	return "process.roles=controller\nnode.id=1\nlisteners=C://localhost:9093\ncontroller.listener.names=C\n" +
+		"controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs=" + dir + "/" + first + "," + dir + "/offsets.csv/broken\n"
+}
+
 // failingOutput is a standard output whose writes fail.
 type failingOutput struct{ err error }
 
@@ -281,6 +307,8 @@ func (c exitCase) run(t *testing.T, vars map[string]string, asKafka bool) (code 
 	var words []string
 	var out io.Writer = &stdout
 	user, input := "limited", []byte{}
+	vars = maps.Clone(vars)
+	vars["AS_KAFKA"] = fmt.Sprint(asKafka)
 	for _, word := range strings.Fields(os.Expand(c.args, func(name string) string { return vars[name] })) {
 		switch {
 		case word == "narrow:":

@@ -11,7 +11,7 @@ var shellSyntax = []struct {
 	pattern *regexp.Regexp
 	advice  string
 }{
-	{regexp.MustCompile(`\s#`), "a comment after a value is part of the value; put it on a line of its own"},
+	{regexp.MustCompile(`\s#|#\s`), "a comment after a value is part of the value; put it on a line of its own"},
 	{regexp.MustCompile(`^["']|["']$`), "quotes are part of the value; remove them"},
 	{regexp.MustCompile(`^~`), "~ is not replaced by a home directory; write the whole path"},
 	{regexp.MustCompile(`(^|/)\$|\$[{(]`), "a variable is not replaced by its value; write the whole path"},

@@ -49,6 +49,23 @@ func checkDeniedHosts(wanted *aclEntries) error {
 	return nil
 }
 
+// checkPrincipalSlips refuses a principal that no client has, because its type is user instead of User, or because
+// it is a list. A denial for it would deny nothing.
+func checkPrincipalSlips(wanted *aclEntries) error {
+	for _, r := range wanted.resources {
+		for _, e := range wanted.of[r] {
+			kind, name, _ := strings.Cut(e.principal, ":")
+			if kind != "User" && strings.EqualFold(kind, "User") {
+				return fmt.Errorf("principal %q can match no client; write %q", e.principal, "User:"+name)
+			}
+			if strings.Contains(strings.ReplaceAll(name, " ", ""), ",User:") {
+				return fmt.Errorf("principal %q is a single name; repeat the flag for each principal", e.principal)
+			}
+		}
+	}
+	return nil
+}
+
 // suffixFor makes a name of a prefix such as ".", which is no legal name by itself.
 func suffixFor(r aclResource) string {
 	if r.pattern == acl.Prefixed && strings.Trim(r.name, ".") == "" {

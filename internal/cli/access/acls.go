@@ -349,7 +349,7 @@ func (t *acls) add(ctx context.Context) error {
 			return command.Usage("--add needs --allow-principal or --deny-principal")
 		}
 	}
-	if err := errors.Join(t.checkNames(wanted), checkDeniedHosts(wanted)); err != nil {
+	if err := errors.Join(t.checkNames(wanted), checkDeniedHosts(wanted), checkPrincipalSlips(wanted)); err != nil {
 		return err
 	}
 	existing, err := t.describe(ctx, wanted.resources)

@@ -216,6 +216,23 @@ func (a *Client) BrokerIDs(ctx context.Context) ([]int32, error) {
 	return ids, err
 }
 
+// LeaveOutFenced says that a result for all brokers lacks those that are down. Kafka's scripts do not ask for them.
+func (a *Client) LeaveOutFenced(ctx context.Context) {
+	if a.AsKafka || a.Controllers {
+		return
+	}
+	cluster, err := a.DescribeCluster(ctx, FencedIfKnown)
+	if err != nil {
+		a.LeaveOut("the brokers that are down are unknown", err)
+		return
+	}
+	for _, broker := range cluster.Brokers {
+		if broker.IsFenced {
+			a.LeaveOut(fmt.Sprint("left out broker ", broker.NodeID), errors.New("it is down; start it, or retire it with ottla cluster unregister"))
+		}
+	}
+}
+
 // AskNode sends a request to the node with an id, and to no other.
 func (a *Client) AskNode(ctx context.Context, id int32, call string, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := One(ctx, a.Nodes(), id, func(n Node) (kmsg.Response, error) { return n.Request(ctx, req) })

@@ -189,6 +189,17 @@ func TopicAlternatives(raw string) []string {
 	return strings.Split(strings.NewReplacer(" ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw)), ",")
 }
 
+// CheckNamesExist fails if one of the alternatives is a legal name that no topic has, as after a slip of the pen in a list.
+func CheckNamesExist(alternatives, topics []string) error {
+	absent := slices.DeleteFunc(slices.Clone(alternatives), func(text string) bool {
+		return topicname.Validate(text) != nil || slices.Contains(topics, text)
+	})
+	if len(absent) == 0 {
+		return nil
+	}
+	return fmt.Errorf("topic %s does not exist, or the user may not describe it", strings.Join(absent, ", "))
+}
+
 // TopicPattern compiles the value of --topic, which must match a topic's whole name. An alternative that is a
 // legal name matches only that name, although it may have dots.
 func TopicPattern(raw string) (*regexp.Regexp, error) {

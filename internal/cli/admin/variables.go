@@ -82,6 +82,11 @@ func completeAddress(s *command.Streams, cmd *cobra.Command) error {
 			return command.Usagef("--%s is empty; give host:port, or leave the flag out", flag)
 		}
 	}
+	if flag := clientFileFlag(cmd); flag != "" && command.Text(cmd, flag) == "" {
+		if _, hasAddress := chosenAddress(cmd, nil); !hasAddress {
+			return command.Usagef("--%s is empty, and no flag names an address; give a file, or leave the flag out", flag)
+		}
+	}
 	if err := applyVariables(s, cmd); err != nil {
 		return err
 	}

@@ -79,6 +79,9 @@ func (t *configs) entities(ctx context.Context, kind string) (entities []entity,
 	all, names := command.Given(t.cmd, "all"), t.names
 	if len(names) == 0 {
 		names, err = t.known(ctx, kind)
+		if kind == entityBrokers && err == nil {
+			t.LeaveOutFenced(ctx)
+		}
 	} else if !all {
 		known, err := t.known(ctx, kind)
 		if !slices.Contains(known, names[0]) {

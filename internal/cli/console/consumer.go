@@ -97,6 +97,8 @@ type consumeJob struct {
 	ends  *ends           // with exitsAtEnd
 	count int64           // of processed records
 	told  map[string]bool // errors that were printed
+
+	contact contact
 }
 
 func consoleConsumer(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

@@ -65,6 +65,7 @@ func (j *consumeJob) consume(ctx context.Context, s *command.Streams, opts []kgo
 	if err != nil {
 		return err
 	}
+	opts = append(opts, kgo.WithHooks(&j.contact))
 	client, err := kgo.NewClient(append(opts, reach...)...)
 	if err != nil {
 		return err
@@ -96,6 +97,8 @@ func (j *consumeJob) printAll(ctx context.Context, s *command.Streams, client *k
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return nil
+		case errors.Is(err, context.DeadlineExceeded) && j.contact.hasOnlyFailed():
+			return j.stopped(s, fmt.Errorf("no broker could be reached within %v", j.timeout))
 		case errors.Is(err, context.DeadlineExceeded):
 			fmt.Fprintf(s.Err, "no record arrived within %v; stopping\n", j.timeout)
 			return nil

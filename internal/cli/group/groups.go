@@ -124,7 +124,8 @@ func isOnlyAbsent(err error) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		return !slices.ContainsFunc(joined.Unwrap(), func(cause error) bool { return !isOnlyAbsent(cause) })
 	}
-	return isNotFound(err) || errors.Is(err, kerr.UnknownTopicOrPartition)
+	hasOtherType := strings.Contains(err.Error(), " is not a ") // only the message tells that from an absent group, in Kafka too
+	return (isNotFound(err) && !hasOtherType) || errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 
 func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
@@ -154,7 +155,10 @@ func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	return command.Exclude(cmd, [][]string{{"group", "list"}, {"topic", "list", "describe", "all-topics"}, {"dry-run", "delete", "delete-offsets"}})
+	return command.Exclude(cmd, [][]string{
+		{"group", "list"}, {"topic", "list", "describe", "all-topics"}, {"dry-run", "delete", "delete-offsets"},
+		{"state", "delete", "delete-offsets", "reset-offsets"}, {"type", "delete", "delete-offsets", "reset-offsets", "describe"},
+	})
 }
 
 // groups are those that the flags name.

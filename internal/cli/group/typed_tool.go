@@ -105,7 +105,10 @@ func (t *groupTool) checkTypedFlags(action string) error {
 	case resets && count(topic, allTopics, "from-file") == 0:
 		return command.Usagef("--reset-offsets needs --%s or --%s", allTopics, topic)
 	}
-	return command.Exclude(t.cmd, [][]string{{"group", "list"}, {topic, "list", "describe", "delete", allTopics}, {"dry-run", "delete", "delete-offsets"}})
+	return command.Exclude(t.cmd, [][]string{
+		{"group", "list"}, {topic, "list", "describe", "delete", allTopics}, {"dry-run", "delete", "delete-offsets"},
+		{"state", "delete", "delete-offsets", "reset-offsets"},
+	})
 }
 
 // isNotFound reports whether a group does not exist, or is of another type.
@@ -194,9 +197,10 @@ func deleteTyped(ctx context.Context, t *groupTool) error {
 		fmt.Fprintf(t.Out, "Deletion of requested %s groups (%s) was successful.\n", t.kind, strings.Join(deleted, ", "))
 		return err
 	}
-	groupError(t.Streams, "Deletion of some "+t.kind+" groups failed:\n"+strings.Join(failures, "\n"))
+	t.markUnlessAbsent(results.Failures("group"))
+	printError(t.Streams, "Deletion of some "+t.kind+" groups failed:\n"+strings.Join(failures, "\n"))
 	if len(deleted) > 0 {
 		fmt.Fprintf(t.Out, "\nThese %s groups were deleted successfully: %s\n", t.kind, strings.Join(deleted, ", "))
 	}
-	return cmp.Or(err, command.Exit(1))
+	return err
 }

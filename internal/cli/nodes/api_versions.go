@@ -56,6 +56,7 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 		brokers = append(brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
 	slices.SortFunc(brokers, func(x, y kmsg.DescribeClusterResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })
+	a.LeaveOutFenced(ctx)
 	return printVersions(ctx, a, brokers)
 }
 

@@ -46,6 +46,7 @@ func NewGetOffsets(s *command.Streams) *cobra.Command {
 
 // partitionPattern is one pattern of --topic-partitions: topics, and partitions from first up to but without end.
 type partitionPattern struct {
+	text       string // of topics, as the user has written it
 	topics     *regexp.Regexp
 	first, end int64
 	only       []int32 // those of --partitions; empty is any
@@ -96,7 +97,9 @@ func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) e
 		return err
 	}
 	var partitions []storage.TopicPartition
+	var existing []string
 	for _, topic := range all {
+		existing = append(existing, *topic.Topic)
 		for _, p := range topic.Partitions {
 			tp := storage.TopicPartition{Topic: *topic.Topic, Partition: p.Partition}
 			wanted := slices.ContainsFunc(patterns, func(p partitionPattern) bool { return p.matches(tp) })
@@ -107,6 +110,9 @@ func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) e
 	}
 	if len(partitions) == 0 {
 		return cmp.Or(a.CheckVisible(ctx, command.Text(cmd, "topic")), errors.New("no partition matches the given topics and partitions"))
+	}
+	for _, p := range patterns {
+		a.LeaveOut("left out", admin.CheckNamesExist(admin.TopicAlternatives(p.text), existing))
 	}
 	slices.SortFunc(partitions, func(a, b storage.TopicPartition) int { return strings.Compare(a.String(), b.String()) }) // orders-10 before orders-2
 	offsets := a.ListOffsets(ctx, partitions, when)
@@ -151,7 +157,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 			text = ".*"
 		}
 		re, err := admin.TopicPattern(text)
-		p := partitionPattern{topics: re, end: math.MaxInt64}
+		p := partitionPattern{text: text, topics: re, end: math.MaxInt64}
 		for _, number := range command.List(cmd, "partitions") {
 			n, perr := strconv.ParseInt(number, 10, 32)
 			if perr != nil {
@@ -172,7 +178,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 		if err != nil {
 			return nil, err
 		}
-		p := partitionPattern{topics: re, end: math.MaxInt64}
+		p := partitionPattern{text: m[1], topics: re, end: math.MaxInt64}
 		if n, err := strconv.ParseInt(m[2], 10, 32); err == nil {
 			p.first, p.end = n, n+1
 		}

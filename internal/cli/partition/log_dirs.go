@@ -90,6 +90,7 @@ func logDirs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error 
 	}
 	if len(asked) == 0 {
 		asked = live
+		a.LeaveOutFenced(ctx)
 	}
 	slices.Sort(asked)
 	asked = slices.Compact(asked)

@@ -113,6 +113,10 @@ func storageFormat(s *command.Streams, cmd *cobra.Command) error {
 	o.Now = e.Now()
 	res, err := format.Format(e.FS(), e.Rand(), o)
 	printFormatted(s, res, err)
+	// A start script passes --ignore-formatted, and must still start a broker that has lost one of its disks.
+	if len(res.Unreadable) > 0 && !o.IgnoreFormatted {
+		s.MarkIncomplete()
+	}
 	return err
 }
 

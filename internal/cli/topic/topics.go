@@ -129,7 +129,7 @@ func checkTopicFlags(s *command.Streams, cmd *cobra.Command) error {
 		}
 	}
 	if command.Given(cmd, "alter") {
-		if command.Given(cmd, "bootstrap-server") && command.Given(cmd, "config") {
+		if command.Given(cmd, "config") {
 			return command.Usage("--alter cannot be combined with --config; change a topic's settings with the configs tool")
 		}
 		if err := command.Require(cmd, "partitions"); err != nil {
@@ -411,6 +411,13 @@ func (t *topics) existing(ctx context.Context) ([]string, error) {
 		return nil, cmp.Or(hidden, fmt.Errorf("Topic '%s' does not exist", t.flag("topic")))
 	}
 	t.LeaveOut("left out", hidden)
+	if hidden == nil && !command.Given(t.cmd, "if-exists") && !command.Given(t.cmd, "exclude-internal") {
+		report := t.LeaveOut
+		if command.Given(t.cmd, "delete") { // what is absent is as good as removed
+			report = t.Warn
+		}
+		report("left out", admin.CheckNamesExist(admin.TopicAlternatives(t.flag("topic")), names))
+	}
 	return names, nil
 }
 
