@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -23,4 +24,24 @@ func TestARestoredTopicSetsWhatItSetBefore(t *testing.T) {
 	if n := strings.Count(out, "sensitive="); n != 2 {
 		t.Errorf("the topic has %d settings; want its own, and the one whose default has changed:\n%s", n, out)
 	}
+}
+
+// The restore talks to the first broker. Without the override, the third would delete the records after an hour.
+func TestAnOverrideStaysUnlessEveryBrokerHasTheDefault(t *testing.T) {
+	s, third := newSiteOfThree(t)
+	s.run("ottla configs --alter --broker-defaults --add-config log.retention.ms=-1"+atCluster, 0)
+	s.run("ottla backup run --once --store s3://backups/prod"+atCluster, 0)
+	s.run(fmt.Sprint("ottla configs --alter --add-config log.retention.ms=3600000 --broker ", third.ID(), atCluster), 0)
+	s.run(restoreLine+"--rename orders=differs", 0, "Restored 1 topic")
+	s.settle()
+	out := s.run("ottla configs --describe --topic differs"+atCluster, 0, " retention.ms=-1")
+	if n := strings.Count(out, "sensitive="); n != 1 {
+		t.Errorf("the topic has %d settings; want only the one on which the brokers differ:\n%s", n, out)
+	}
+
+	third.Stop()
+	s.settle()
+	s.run(restoreLine+"--rename orders=unknown", 0, "Restored 1 topic", fmt.Sprintf("broker %d is down", third.ID()))
+	s.settle()
+	s.run("ottla configs --describe --topic unknown"+atCluster, 0, " retention.ms=-1", " max.message.bytes=")
 }
