@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/security"
 )
 
@@ -34,7 +35,43 @@ func (conn *connection) closeIfRevoked() (closed bool) {
 	}
 	err := conn.listener.security.Profile().CheckGrant(g)
 	if err != nil {
-		conn.drop("access revoked", err)
+		conn.closeRevoked(err)
 	}
 	return err != nil
+}
+
+// closeRevoked closes the connection at once, unless its own request may be what has revoked it. That client first
+// gets the response. Reading stays paused until the close, so no further request starts.
+func (conn *connection) closeRevoked(err error) {
+	const reason = "access revoked"
+	conn.mu.Lock()
+	awaitsResponse := conn.isChangingAccess
+	isLogged := conn.closeWhenDone || conn.closing
+	if awaitsResponse {
+		conn.closeWhenDone = true
+	}
+	conn.mu.Unlock()
+	switch {
+	case !awaitsResponse:
+		conn.drop(reason, err)
+	case !isLogged:
+		conn.server.disconnects.log(reason, conn, err)
+	}
+}
+
+// noteChangeOfAccess marks the connection until the response is written, if a request can revoke its own login.
+// A node's connection is never marked, because it serves other requests meanwhile.
+func (conn *connection) noteChangeOfAccess(key int16) {
+	if !canRevoke(key) || conn.isNode || conn.hasStream.Load() {
+		return
+	}
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	conn.isChangingAccess = true
+}
+
+// canRevoke reports whether a request can end its own login. A change of settings can remove a PLAIN user or an
+// authority. A client that has logged in with a delegation token may neither renew nor expire one.
+func canRevoke(key int16) bool {
+	return key == protocol.KeyAlterUserScramCredentials || key == protocol.KeyAlterConfigs || key == protocol.KeyIncrementalAlterConfigs
 }

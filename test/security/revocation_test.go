@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -119,4 +120,55 @@ func TestRemovedAuthorityClosesItsConnections(t *testing.T) {
 	check(t, os.Rename(file(t, string(own.authority.PEM)), fewer))
 	byFile.expectEnd("the connection closes after a change of the file")
 	check(t, stays.use())
+}
+
+func deletion(users ...string) *kmsg.AlterUserSCRAMCredentialsRequest {
+	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	for _, user := range users {
+		req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: user, Mechanism: int8(kadm.ScramSha256)})
+	}
+	return req
+}
+
+func TestClientThatRevokesItsOwnLoginGetsTheResponse(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	login := kgo.SASL(alice.AsSha256Mechanism())
+	own, other := n.session(t, login), n.session(t, login)
+	resp, err := deletion("alice").RequestWith(bounded(t), own.seed)
+	check(t, err)
+	check(t, kerr.ErrorForCode(resp.Results[0].ErrorCode))
+	own.expectEnd("the connection closes after the response")
+	other.expectEnd("the user's other connection closes")
+
+	// A client that has logged in with a token may not expire it, so it keeps its connection.
+	token, err := n.token(t, plainLogin("bob", secret))
+	check(t, err)
+	auth := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}
+	eventually(t, "the token is known", func() error { return n.admits(t, kgo.SASL(auth.AsSha256Mechanism())) })
+	holder := n.session(t, kgo.SASL(auth.AsSha256Mechanism()))
+	expired, err := (&kmsg.ExpireDelegationTokenRequest{HMAC: token.HMAC, ExpiryPeriodMillis: -1}).RequestWith(bounded(t), holder.seed)
+	check(t, err)
+	if expired.ErrorCode != kerr.DelegationTokenRequestNotAllowed.Code {
+		t.Errorf("expiring the own token: error %d, want DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", expired.ErrorCode)
+	}
+	check(t, holder.use())
+}
+
+func TestUserThatRemovesItselfFromAListenerGetsTheResponse(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	added, listeners := n.extra(t, "ADDED", "SASL_PLAINTEXT", "SASL_PLAINTEXT")
+	const key, module = "listener.name.added.plain.sasl.jaas.config", kafkaClass + "plain.PlainLoginModule required"
+	tool(t, n.alterArgs(t, listeners, "listener.name.added.sasl.enabled.mechanisms=PLAIN", key+"="+module+` user_bob="`+secret+`";`)...)
+	eventually(t, "the listener opens", func() error { return added.admits(t, plainLogin("bob", secret)) })
+	own := added.session(t, plainLogin("bob", secret))
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: new(module + ` user_carol="other";`)}},
+	}}}
+	resp, err := req.RequestWith(bounded(t), own.seed)
+	check(t, err)
+	check(t, kerr.ErrorForCode(resp.Resources[0].ErrorCode))
+	own.expectEnd("the connection closes after the response")
 }
