@@ -17,13 +17,24 @@ type ToController = func(*rpc.Context, protocol.Request, func(protocol.Response)
 // controller can serve. If no controller responds in time, the outcome is unknown and the client
 // gets REQUEST_TIMED_OUT.
 func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
-	if !b.lifecycle.ControllerLacksAuthorizer() {
+	switch {
+	case b.deletesNodeLogin(req):
+		b.authorizeHere(ctx, req, respond, b.forwardWithoutNodeLogin)
+	case b.lifecycle.ControllerLacksAuthorizer():
+		// The controller would let anybody delete topics, although this broker's file names an authorizer.
+		b.authorizeHere(ctx, req, respond, b.forward)
+	default:
 		b.forward(ctx, req, respond)
-		return
 	}
-	// The controller would let anybody delete topics, although this broker's file names an authorizer.
+}
+
+// authorizeHere applies the controller's checks with this broker's authorizer, and passes what they allow to next.
+func (b *Broker) authorizeHere(
+	ctx *rpc.Context, req protocol.Request, respond func(protocol.Response),
+	next func(*rpc.Context, protocol.Request, func(protocol.Response)),
+) {
 	checkAndForward := b.withAuthorization(func(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool {
-		b.forward(ctx, req, respond)
+		next(ctx, req, respond)
 		return true
 	})
 	isServed := checkAndForward(ctx, req, respond)

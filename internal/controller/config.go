@@ -43,6 +43,7 @@ type Config struct {
 
 	HasAuthorizer bool // whether authorizer.class.name is set
 	Tokens        credentials.TokenConfig
+	NodeLogin     credentials.NodeLogin // may be nil
 
 	// SliceChanges is how many partition changes go into one slice (one event and one batch) of a
 	// large operation. 0 means operation.DefaultSliceChanges. Tests and the simulator set a tiny

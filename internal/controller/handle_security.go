@@ -17,7 +17,7 @@ import (
 //
 // Errors for each user: NOT_CONTROLLER, DUPLICATE_RESOURCE, UNSUPPORTED_VERSION,
 // UNACCEPTABLE_CREDENTIAL (the name or the iterations), UNSUPPORTED_SASL_MECHANISM,
-// RESOURCE_NOT_FOUND.
+// RESOURCE_NOT_FOUND, POLICY_VIOLATION (the deletion of this node's own login).
 func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.AlterUserScramCredentialsRequest,
 	respond func(*protocol.AlterUserScramCredentialsResponse)) {
 	appendWrite(c, "alterUserScramCredentials", noTimeout,

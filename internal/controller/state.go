@@ -57,7 +57,7 @@ func (c *Controller) newState() *state {
 	s.acls.Limit = c.cfg.Limit
 	s.quotas = quotas.New(c.logger, r)
 	s.quotas.Limit = c.cfg.Limit
-	s.scram = credentials.NewScram(c.logger, r)
+	s.scram = credentials.NewScram(c.logger, r, c.cfg.NodeLogin)
 	s.tokens = credentials.NewTokens(c.logger, r, c.cfg.Tokens, c.env.Now, c.newID)
 	s.tokens.Decide = s.configs.Decide
 	return s

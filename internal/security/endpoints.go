@@ -169,3 +169,13 @@ func (e *Endpoint) Login(host string) (mechanism string, step sasl.ClientStep) {
 	}
 	return "", nil
 }
+
+// LogsInWith reports whether the node's current settings make it log in to other nodes with a user's SCRAM credential.
+func (e *Endpoints) LogsInWith(mechanism, user string) bool {
+	for _, endpoint := range e.All() {
+		if p := endpoint.Profile(); user != "" && p.scramUser == user && p.loginMechanism == mechanism {
+			return true
+		}
+	}
+	return false
+}

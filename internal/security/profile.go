@@ -40,6 +40,7 @@ type Profile struct {
 	rules          principal.CertificateRules
 	loginMechanism string
 	login          sasl.Client // nil unless the node itself logs in with this listener's settings
+	scramUser      string      // the user of login, if it needs a SCRAM credential
 }
 
 // Mechanism is an enabled SASL mechanism.
@@ -162,6 +163,7 @@ func (b builder) addSASL() error {
 	if err != nil {
 		return fmt.Errorf("%s is %s: %w", key, b.loginMechanism, err)
 	}
+	b.scramUser = sasl.ScramUser(o)
 	return nil
 }
 

@@ -1,7 +1,7 @@
 // Package credentials owns the SCRAM credentials and the delegation tokens in the metadata log, and
 // validates requests that change them.
 //
-// Called by controller, on its queue. Brokers call TokenHMAC.
+// Called by controller, on its queue. Brokers call TokenHMAC and NodeLogin.Refuse.
 //
 // Never authenticates a connection, and never writes a password or an HMAC to the metadata log or
 // to a log message.

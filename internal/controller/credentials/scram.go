@@ -32,6 +32,7 @@ type scramResult = protocol.AlterUserScramCredentialsResponseAlterUserScramCrede
 // Scram holds the SCRAM credentials (Kafka's ScramControlManager).
 type Scram struct {
 	logger      *slog.Logger
+	nodeLogin   NodeLogin
 	credentials timeline.Map[scramKey, *metadata.UserScramCredentialRecord]
 }
 
@@ -41,8 +42,8 @@ type scramKey struct {
 }
 
 // NewScram returns a manager without credentials.
-func NewScram(logger *slog.Logger, registry *timeline.Registry) *Scram {
-	return &Scram{logger, timeline.NewMap[scramKey, *metadata.UserScramCredentialRecord](registry, func(a, b scramKey) int {
+func NewScram(logger *slog.Logger, registry *timeline.Registry, nodeLogin NodeLogin) *Scram {
+	return &Scram{logger, nodeLogin, timeline.NewMap[scramKey, *metadata.UserScramCredentialRecord](registry, func(a, b scramKey) int {
 		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.mechanism, b.mechanism))
 	})}
 }
@@ -175,7 +176,7 @@ func (s *Scram) checkDeletion(deletion *protocol.AlterUserScramCredentialsReques
 		return operation.Rejectf(kerr.ResourceNotFound,
 			"the %s credential of user %s does not exist", mechanismName(deletion.Mechanism), deletion.Name)
 	}
-	return nil
+	return s.nodeLogin.check(deletion)
 }
 
 func checkUpsertion(upsertion *protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion) error {

@@ -153,13 +153,28 @@ func recheckToken(c Credentials, id string, expires time.Time) func() error {
 	}
 }
 
+// ScramUser returns the user whose SCRAM credential a client logs in with. It is empty for another mechanism, for a
+// delegation token, and for options that NewClient refuses.
+func ScramUser(o Options) string {
+	m, options, err := o.resolve("sasl.client.callback.handler.class")
+	if err != nil || m.module != scramMechanism.module || usesToken(options) {
+		return ""
+	}
+	user, _, _ := o.password(options)
+	return user
+}
+
+func usesToken(options map[string]string) bool {
+	return strings.EqualFold(options["tokenauth"], "true")
+}
+
 // scramClient uses franz-go's implementation, which has Kafka's tokenauth extension.
 func scramClient(o Options, options map[string]string) (Client, error) {
 	user, password, err := o.password(options)
 	if err != nil {
 		return nil, err
 	}
-	auth := clientscram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(options["tokenauth"], "true")}
+	auth := clientscram.Auth{User: user, Pass: password, IsToken: usesToken(options)}
 	m := auth.AsSha256Mechanism()
 	if o.Mechanism == "SCRAM-SHA-512" {
 		m = auth.AsSha512Mechanism()

@@ -1,0 +1,48 @@
+package credentials
+
+import (
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+type (
+	scramDeletion  = protocol.AlterUserScramCredentialsRequestScramCredentialDeletion
+	scramUpsertion = protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion
+)
+
+// NodeLogin reports whether this node logs in to other nodes with a SCRAM credential. Deleting that credential would
+// close the node's connections, and stop replication. A dedicated controller does not know the brokers' login, so both
+// the forwarding broker and the controller check. A nil NodeLogin protects nothing.
+type NodeLogin func(mechanism, user string) bool
+
+func (l NodeLogin) check(deletion *scramDeletion) error {
+	mechanism := mechanismName(deletion.Mechanism)
+	if l == nil || !l(mechanism, deletion.Name) {
+		return nil
+	}
+	return operation.Rejectf(kerr.PolicyViolation,
+		"the nodes log in to each other with the %s credential of user %s, so deleting it would stop the cluster; "+
+			"first move every node to another user in its sasl.jaas.config", mechanism, deletion.Name)
+}
+
+// Refuse returns the errors of the users whose deletion is refused, and the request without any change of those users.
+func (l NodeLogin) Refuse(req *protocol.AlterUserScramCredentialsRequest) ([]scramResult, *protocol.AlterUserScramCredentialsRequest) {
+	var results []scramResult
+	isRefused := map[string]bool{}
+	for i := range req.Deletions {
+		deletion := &req.Deletions[i]
+		if err := l.check(deletion); err != nil && !isRefused[deletion.Name] {
+			isRefused[deletion.Name] = true
+			result := scramResult{User: deletion.Name}
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
+			results = append(results, result)
+		}
+	}
+	rest := *req
+	rest.Deletions = slices.DeleteFunc(slices.Clone(req.Deletions), func(d scramDeletion) bool { return isRefused[d.Name] })
+	rest.Upsertions = slices.DeleteFunc(slices.Clone(req.Upsertions), func(u scramUpsertion) bool { return isRefused[u.Name] })
+	return results, &rest
+}
