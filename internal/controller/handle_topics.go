@@ -115,7 +115,7 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 			if broker, isOff := c.state.configs.TurnedOffBy("delete.topic.enable"); isOff {
 				return operation.Result[*protocol.DeleteTopicsResponse]{}, operation.Rejectf(disabled,
 					"the file of broker %d says delete.topic.enable=false; remove that line and restart the broker, "+
-						"or set delete.topic.enable=true on the controllers", broker)
+						"or run ottla cluster unregister --id %[1]d if the broker is retired, or set delete.topic.enable=true on the controllers", broker)
 			}
 			return c.state.replication.DeleteTopics(requested, ctx.Principal, clientQuota.charge)
 		}, nil, func(resp *protocol.DeleteTopicsResponse, err error) {

@@ -66,12 +66,12 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 			"broker %d keeps its place in the ISRs until the silent brokers have returned or are fenced", req.BrokerId)
 	}
 
-	if pins := c.pinInherited(req); len(pins) > 0 {
+	isNew := previous == nil || previous.IncarnationID != req.IncarnationId
+	if pins := c.pinInherited(req, !isNew); len(pins) > 0 {
 		return operation.Result[int64]{Records: pins, More: true}, nil
 	}
 
 	var records []metadata.Versioned
-	isNew := previous == nil || previous.IncarnationID != req.IncarnationId
 	if isNew {
 		if r.cleanup == nil {
 			c.beginCleanup(r, previous)
@@ -92,11 +92,11 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 	return operation.Result[int64]{Records: records, Response: epoch}, nil
 }
 
-// pinInherited protects topics against a broker's changed file. Its records precede the registration, and the broker
+// pinInherited protects topics against a broker's new file. Its records precede the registration, and the broker
 // deletes nothing before it has replayed that.
-func (c *Controller) pinInherited(req *protocol.BrokerRegistrationRequest) []metadata.Versioned {
+func (c *Controller) pinInherited(req *protocol.BrokerRegistrationRequest, isRunning bool) []metadata.Versioned {
 	limit := min(c.state.replication.SliceChanges, c.cfg.Limit.Records())
-	pins := c.state.configs.PinInherited(req.BrokerId, protocol.BrokerFileIn(req.UnknownTags), c.state.replication.TopicNames(), limit)
+	pins := c.state.configs.PinInherited(req.BrokerId, protocol.BrokerFileIn(req.UnknownTags), isRunning, c.state.replication.TopicNames(), limit)
 	if len(pins) > 0 {
 		c.logger.Warn("Gave protected topics their inherited settings as their own, because a broker's new file would delete their records; "+
 			"to shorten such a topic, take it out of ottla.topic.protected.regex and change its setting",

@@ -148,6 +148,9 @@ func (w *traceWorld) registration(id int32) *protocol.BrokerRegistrationRequest 
 		req.LogDirs = dirs(w.args("dirs"))
 	}
 	req.PreviousBrokerEpoch = w.num("previous", -1)
+	if w.has("file-turns-off") {
+		req.UnknownTags = protocol.WithBrokerFile(nil, fmt.Sprintf(`{%q: "false"}`, w.str("file-turns-off", "")))
+	}
 	return req
 }
 

@@ -52,6 +52,7 @@ func TestBrokersFilesCountAtTheController(t *testing.T) {
 		broker.expectTool("topics --describe --topic "+topic, "PartitionCount: 3\tReplicationFactor: 2\tConfigs: min.insync.replicas=2")
 		broker.expectTool("topics --delete --topic "+topic, "the file of broker 1 says delete.topic.enable=false")
 	}
+	broker.expectTool("topics --delete --topic after", "ottla cluster unregister --id 1 if the broker is retired")
 }
 
 func TestTheControllersFileWins(t *testing.T) {

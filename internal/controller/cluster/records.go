@@ -120,9 +120,23 @@ func (m *Manager) RegisterBrokerRecord(req *protocol.BrokerRegistrationRequest,
 		rec.LogDirs = req.LogDirs
 	}
 	if b := m.Broker(req.BrokerId); b != nil && b.IncarnationID == req.IncarnationId {
-		rec.Fenced, rec.InControlledShutdown, rec.BrokerEpoch = b.Fenced, b.InControlledShutdown, b.Epoch
+		keepState(rec, b, version)
 	}
 	return version.Versioned(rec), rec.BrokerEpoch
+}
+
+// keepState copies into the amended registration of a running broker what only its heartbeats change.
+func keepState(rec *metadata.RegisterBrokerRecord, b *Broker, version metadata.Version) {
+	rec.Fenced, rec.InControlledShutdown, rec.BrokerEpoch = b.Fenced, b.InControlledShutdown, b.Epoch
+	if version.CordonedLogDirs() {
+		rec.CordonedLogDirs = b.CordonedDirs
+	}
+	// The request leaves out a directory that has just failed. It stays registered until a heartbeat reports it,
+	// because FailDirs moves the leaderships only of a registered directory.
+	if version.DirectoryAssignment() {
+		omitted := slices.DeleteFunc(slices.Clone(b.Dirs), func(dir uuid.UUID) bool { return slices.Contains(rec.LogDirs, dir) })
+		rec.LogDirs = slices.Concat(rec.LogDirs, omitted)
+	}
 }
 
 // Unregister returns an operation step that appends the record that removes a broker's

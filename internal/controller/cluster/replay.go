@@ -30,8 +30,8 @@ func (m *Manager) ReplayRegisterBroker(r *metadata.RegisterBrokerRecord, offset 
 		return err
 	}
 	if m.heartbeats != nil { // only the active controller tracks heartbeats
-		if prev != nil {
-			if prev.IncarnationID != b.IncarnationID && m.HasSession(prev) {
+		if prev != nil && prev.IncarnationID != b.IncarnationID { // the same one stays in its controlled shutdown
+			if m.HasSession(prev) {
 				m.heartbeats.tracker.remove(prev.Incarnation())
 			}
 			m.heartbeats.remove(id)

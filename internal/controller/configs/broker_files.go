@@ -18,8 +18,10 @@ import (
 
 const authorizerKey = "authorizer.class.name"
 
-// safest has the settings that the controller decides. Each function chooses among the brokers' values.
-var safest = map[string]func(values []string, brokers int) (value string, counts bool){
+// safest has the settings that count from the brokers' files. Each function chooses among the brokers' values.
+// A setting that can lose records, such as unclean.leader.election.enable, does not belong here: a line that has
+// had no effect for years would get one with an upgrade.
+var safest = map[string]func(values []string) (value string, counts bool){
 	minISRKey:                          highest,
 	"default.replication.factor":       highest,
 	"num.partitions":                   highest,
@@ -27,23 +29,17 @@ var safest = map[string]func(values []string, brokers int) (value string, counts
 	"delegation.token.expiry.time.ms":  lowest,
 	"delete.topic.enable":              offIfAny,
 	"auto.leader.rebalance.enable":     offIfAny,
-	uncleanElectionKey:                 onIfAll,
 }
 
-func highest(values []string, _ int) (string, bool) {
+func highest(values []string) (string, bool) {
 	return slices.MaxFunc(values, compareNumbers), true
 }
-func lowest(values []string, _ int) (string, bool) {
+func lowest(values []string) (string, bool) {
 	return slices.MinFunc(values, compareNumbers), true
 }
 
-func offIfAny(values []string, _ int) (string, bool) {
+func offIfAny(values []string) (string, bool) {
 	return "false", slices.Contains(values, "false")
-}
-
-// onIfAll is for a setting that can lose records. A broker that does not name it counts against it.
-func onIfAll(values []string, brokers int) (string, bool) {
-	return "true", len(values) == brokers && !slices.Contains(values, "false")
 }
 
 func compareNumbers(a, b string) int { return cmp.Compare(number(a), number(b)) }
@@ -127,7 +123,7 @@ func (m *Manager) chooseFromFiles() {
 		if len(named[key]) == 0 {
 			continue
 		}
-		if value, counts := choose(named[key], m.files.Len()); counts {
+		if value, counts := choose(named[key]); counts {
 			chosen[key] = value
 		}
 	}

@@ -30,21 +30,47 @@ func (m *Manager) store(res Resource, key, value string) {
 	m.Replay(Record(res, key, value, true).Record.(*metadata.ConfigRecord))
 }
 
-func TestUncleanElectionsNeedEveryBrokersFile(t *testing.T) {
-	const on = `{"unclean.leader.election.enable": "TRUE"}`
-	for _, c := range []struct {
-		own   string
-		files []string
-		want  bool
+func TestNoBrokersFileTurnsOnUncleanElections(t *testing.T) {
+	const on = `{"unclean.leader.election.enable": "true"}`
+	if withFiles(t, "", on, on).UncleanElectionEnabled("t") {
+		t.Error("the brokers' files count")
+	}
+	if !withFiles(t, "unclean.leader.election.enable=true", "{}").UncleanElectionEnabled("t") {
+		t.Error("the controller's file does not count")
+	}
+}
+
+func TestAFileWithoutAnEarlierOneIsComparedWithTheOtherBrokers(t *testing.T) {
+	const (
+		second  = `{"log.retention.ms": "1000"}`
+		hour    = `{"log.retention.hours": "1"}`
+		day     = `{"log.retention.hours": "24"}`
+		compact = `{"log.cleanup.policy": "compact"}`
+		unknown = ""
+	)
+	for name, c := range map[string]struct {
+		files      []string // broker 3 registers
+		file, want string
+		isRunning  bool
 	}{
-		{"", []string{on, on}, true},
-		{"", []string{on, "{}"}, false},
-		{"", []string{on, ""}, false},
-		{"", nil, false},
-		{"unclean.leader.election.enable=false", []string{on}, false},
+		"a new broker":              {files: []string{hour}, file: second, want: "retention.ms=3600000"},
+		"the longest counts":        {files: []string{hour, day}, file: hour, want: "retention.ms=86400000"},
+		"beside an unknown file":    {files: []string{unknown, hour}, file: second, want: "retention.ms=3600000"},
+		"an unknown earlier file":   {files: []string{hour, hour, unknown}, file: second, want: "retention.ms=3600000"},
+		"a size limit":              {files: []string{"{}"}, file: `{"log.retention.bytes": "1"}`, want: "retention.bytes=-1"},
+		"another policy":            {files: []string{"{}"}, file: compact, want: "cleanup.policy=delete"},
+		"a running broker's policy": {files: []string{"{}", "{}", unknown}, file: compact, isRunning: true},
+		"the same file":             {files: []string{hour}, file: hour},
+		"a longer retention":        {files: []string{hour}, file: day},
+		"its own earlier file":      {files: []string{day, day, hour}, file: hour},
+		"no known file":             {files: []string{unknown}, file: second},
+		"the first broker":          {file: second},
 	} {
-		if got := withFiles(t, c.own, c.files...).UncleanElectionEnabled("t"); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
+		m := withFiles(t, "", c.files...)
+		m.store(Resource{Broker, ClusterDefault}, config.ProtectedTopicsKey, "orders")
+		pins := m.PinInherited(3, c.file, c.isRunning, slices.Values([]string{"logs", "orders"}), 10)
+		if got := strings.Join(Describe(pins), " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

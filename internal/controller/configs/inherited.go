@@ -70,18 +70,21 @@ func (m *Manager) checkDefaults(changes, pending []metadata.Versioned, topics it
 
 // PinInherited returns the records that keep a broker's new file from deleting the records of protected topics, at most
 // limit of them. For example, the broker restarts with a lower log.retention.hours. Nobody is there to be refused, so each
-// protected topic that inherits the retention gets the earlier value as its own.
-func (m *Manager) PinInherited(broker int32, fileText string, topics iter.Seq[string], limit int) (records []metadata.Versioned) {
-	before, _ := m.files.Get(broker)
+// protected topic that inherits the retention gets the earlier value as its own. isRunning says that the broker's
+// process is registered already.
+func (m *Manager) PinInherited(broker int32, fileText string, isRunning bool, topics iter.Seq[string], limit int) (records []metadata.Versioned) {
 	after := decodeFile(fileText)
-	if before == nil || after == nil {
+	if after == nil {
 		return nil
 	}
 	policy, res := m.Policy(), Resource{Broker, strconv.Itoa(int(broker))}
 	for _, key := range inheritedKeys {
-		old, next := inheritedOn(res, before, key, m.brokerValue), inheritedOn(res, after, key, m.brokerValue)
+		if isRunning && key == "cleanup.policy" {
+			continue // the broker's logs are kept by that policy already, so another one would delete records
+		}
+		old, next := m.earlierValue(broker, key), inheritedOn(res, after, key, m.brokerValue)
 		change := topicpolicy.DefaultChange{Key: key, Old: []*string{old}, New: []*string{next}}
-		if change.IsHarmless() {
+		if old == nil || change.IsHarmless() {
 			continue
 		}
 		value := topicpolicy.Longest(key, *old, m.inherited(key, m.brokerValue))
@@ -92,6 +95,20 @@ func (m *Manager) PinInherited(broker int32, fileText string, topics iter.Seq[st
 		}
 	}
 	return records
+}
+
+// earlierValue returns the default with which a broker's new file is compared: the broker's own, if the controller knows
+// it, or else the longest that another broker is known to use. It returns nil if there is no such value.
+func (m *Manager) earlierValue(broker int32, key string) *string {
+	file, _ := m.files.Get(broker)
+	if own := inheritedOn(Resource{Broker, strconv.Itoa(int(broker))}, file, key, m.brokerValue); own != nil {
+		return own
+	}
+	known := slices.DeleteFunc(m.inherited(key, m.brokerValue), func(value *string) bool { return value == nil })
+	if len(known) == 0 {
+		return nil
+	}
+	return new(topicpolicy.Longest(key, *known[0], known))
 }
 
 // dependsOnDefault reports whether the default of one of inheritedKeys decides which records a topic keeps.
