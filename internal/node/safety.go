@@ -37,7 +37,8 @@ func checkDefaultDenial(cfg *config.Node) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %s is false, but the node has no authorizer, so every client could do everything. "+
-		"Set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, or remove the setting", cfg.Where(key), key)
+		"Set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, and list the principals of all nodes "+
+		"and of your administrators in super.users, or the authorizer locks them out. Or remove the setting", cfg.Where(key), key)
 }
 
 // checkPolicyClasses fails if a controller would accept the requests that a Java policy is to reject.

@@ -34,6 +34,7 @@ func TestSafetySettingThatCannotHoldStopsTheStart(t *testing.T) {
 		{unprotects, []string{mutual, "listener.name.CLIENTS.ssl.client.auth=required"}},
 		{unprotects, []string{mutual, "listener.name.client.ssl.client.auth=required"}},
 		{"the node has no authorizer", []string{"allow.everyone.if.no.acl.found=false"}},
+		{"administrators in super.users", []string{"allow.everyone.if.no.acl.found=false"}},
 		{"Remove the line, start the node", []string{"ottla.topic.protected.regex=orders"}},
 		{"Remove the line, start the node", []string{"ottla.topic.policy.min.replication.factor=3"}},
 		{"accept what the policy rejects", []string{"create.topic.policy.class.name=com.example.Policy"}},

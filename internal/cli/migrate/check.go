@@ -81,9 +81,10 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		c.memory = int64(mib) << 20
 	}
 	c.refuse(err)
-	for _, name := range refused {
+	for _, v := range refused {
 		c.add(block, "the variable %s changes a setting of the file, which Kafka ignores and Ottla's kafka-server-start.sh refuses; "+
-			"unset it, or write its value into the file", name)
+			"unset it, or write its value into the file. If you start the node with ottla server, the variable works: "+
+			`keep it, and repeat this check with --override %s="$%[1]s"`, v.Name, v.Key)
 	}
 	if toKafka, _ := cmd.Flags().GetBool("to-kafka"); toKafka {
 		if err == nil {

@@ -23,7 +23,7 @@ func write(t *testing.T, text string) string {
 }
 
 // expect checks broker 1 with more lines in its file, until the exit code and the text appear.
-func expect(t *testing.T, c *ottlatest.Cluster, client, more string, code int, text string) string {
+func expect(t *testing.T, c *ottlatest.Cluster, client, more string, code int, text string, flags ...string) string {
 	t.Helper()
 	own, err := os.ReadFile(filepath.Join(c.Node(1).Dir(), "server.properties"))
 	if err != nil {
@@ -35,7 +35,7 @@ func expect(t *testing.T, c *ottlatest.Cluster, client, more string, code int, t
 		s := &command.Streams{Out: &out, Err: &out}
 		cmd := newCheck(s)
 		cmd.SilenceErrors, cmd.SilenceUsage = true, true
-		cmd.SetArgs([]string{file, "--bootstrap-server", c.Node(1).Addr(), "--command-config", client})
+		cmd.SetArgs(append([]string{file, "--bootstrap-server", c.Node(1).Addr(), "--command-config", client}, flags...))
 		got := command.Report(s, cmd, cmd.ExecuteContext(t.Context()))
 		if got == code && strings.Contains(out.String(), text) {
 			return out.String()
@@ -175,4 +175,8 @@ func TestAVariableThatOverridesTheFileIsNamed(t *testing.T) {
 	if !strings.Contains(out, "KAFKA_SSL_KEY_PASSWORD") || strings.Contains(out, "hunter2") {
 		t.Errorf("the variable with a secret:\n%s", out)
 	}
+	if !strings.Contains(out, `--override log.retention.hours="$KAFKA_LOG_RETENTION_HOURS"`) {
+		t.Errorf("the finding has no advice for ottla server:\n%s", out)
+	}
+	expect(t, c, "", "log.retention.hours=168", 0, "Blockers: 0", "--override", "log.retention.hours=1", "--override", "ssl.key.password=hunter2")
 }

@@ -10,9 +10,54 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 )
 
-// overrides returns the entries of the environment variables that give a setting another value than the file
-// does, or than its default if the file lacks it. Kafka's start script ignores them, so they may have been forgotten.
-func (s settings) overrides() (changing []config.Entry) {
+// overrides returns the entries of the environment variables that change the node's effective settings. Kafka's
+// start script ignores them, so they may have been forgotten.
+func (s settings) overrides() []config.Entry {
+	differing := s.differingVariables()
+	if len(differing) == 0 {
+		return nil
+	}
+	with, errWith := config.Load(s.path, s.text, s.more...)
+	without, errWithout := config.Load(s.path, s.text, slices.DeleteFunc(slices.Clone(s.more), isVariable)...)
+	if errWith != nil || errWithout != nil {
+		return differing // there are no effective settings to compare
+	}
+	return slices.DeleteFunc(differing, func(e config.Entry) bool { return effect(with, e.Key) == effect(without, e.Key) })
+}
+
+// effect returns, as text, what a node makes of a setting, after config providers, synonyms and derived defaults.
+// For example, log.dir has no effect beside log.dirs.
+func effect(n *config.Node, key string) string {
+	switch key {
+	case "node.id", "broker.id":
+		return fmt.Sprint(n.NodeID)
+	case "log.dir", "log.dirs":
+		return strings.Join(n.LogDirs, ",")
+	case "metadata.log.dir":
+		return n.MetadataLogDir
+	case "advertised.listeners":
+		return fmt.Sprint(n.AdvertisedListeners)
+	case "inter.broker.listener.name":
+		return n.InterBrokerListener
+	}
+	for _, topicKey := range []string{"retention.ms", "segment.ms", "segment.jitter.ms"} { // which have several units
+		if slices.ContainsFunc(config.TopicSynonyms(topicKey), func(s config.Synonym) bool { return s.NodeKey == key }) {
+			value, _ := config.Topic{Layers: config.Layers{Node: n}}.Lookup(topicKey)
+			return value
+		}
+	}
+	if value, isSet := n.Lookup(key); isSet {
+		return "=" + value
+	}
+	if e, isGiven := n.Given(key); isGiven { // with a listener's or a plugin's prefix
+		return "=" + config.Trim(e.Value)
+	}
+	return ""
+}
+
+// differingVariables returns the entries of the environment variables that give a setting another text than the file
+// does, or another value than its default if the file lacks it.
+func (s settings) differingVariables() (changing []config.Entry) {
 	if s.path == "" {
 		return nil
 	}
@@ -30,7 +75,7 @@ func (s settings) overrides() (changing []config.Entry) {
 		if isInFile {
 			changes = config.Trim(old.Value) != config.Trim(e.Value)
 		}
-		if strings.HasPrefix(e.File, variablePlace) && changes {
+		if isVariable(e) && changes {
 			changing = append(changing, e)
 		}
 	}
@@ -41,23 +86,31 @@ func (s settings) overrides() (changing []config.Entry) {
 // variablePlace precedes the name of a variable in config.Entry.File.
 const variablePlace = "environment variable "
 
+func isVariable(e config.Entry) bool { return strings.HasPrefix(e.File, variablePlace) }
+
 func variableOf(e config.Entry) string { return strings.TrimPrefix(e.File, variablePlace) }
 
-// forgottenVariables names the variables that kafka-server-start.sh refuses. In the image, variables are the
+// Variable is an environment variable that changes the setting Key.
+type Variable struct{ Name, Key string }
+
+// forgottenVariables returns the variables that kafka-server-start.sh refuses. In the image, variables are the
 // usual way to configure a node.
-func (s settings) forgottenVariables() (names []string) {
+func (s settings) forgottenVariables() (variables []Variable) {
 	if os.Getenv(containerVariable) == "true" {
 		return nil
 	}
 	for _, e := range s.overrides() {
-		names = append(names, variableOf(e))
+		variables = append(variables, Variable{variableOf(e), e.Key})
 	}
-	return names
+	return variables
 }
 
 // checkVariables fails if Kafka's script would run the node with other settings than Ottla does under its name.
 func (s settings) checkVariables() error {
-	names := s.forgottenVariables()
+	var names []string
+	for _, v := range s.forgottenVariables() {
+		names = append(names, v.Name)
+	}
 	if len(names) == 0 {
 		return nil
 	}

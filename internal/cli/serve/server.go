@@ -106,8 +106,10 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if err != nil {
 		return setupError{serverErrors(err)}
 	}
-	if err := settings.checkVariables(); s.AsKafka && err != nil {
-		return setupError{serverErrors(err)}
+	if s.AsKafka {
+		if err := settings.checkVariables(); err != nil {
+			return setupError{serverErrors(err)}
+		}
 	}
 	cfg, err := config.Load(settings.path, settings.text, settings.more...)
 	if err != nil {
@@ -271,7 +273,7 @@ func (s settings) builtIn() bool { return s.path == "" && len(s.text) > 0 }
 
 // LoadConfig returns the configuration that ottla server would have with the same arguments and
 // environment, and the variables that kafka-server-start.sh would refuse. It is a usage error if they give none.
-func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, refused []string, _ error) {
+func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, refused []Variable, _ error) {
 	s, err := readSettings(cmd, args)
 	if err != nil {
 		return nil, nil, command.Usage(err.Error())
