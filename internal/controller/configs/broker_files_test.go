@@ -55,7 +55,7 @@ func TestAFileWithoutAnEarlierOneIsComparedWithTheOtherBrokers(t *testing.T) {
 	}{
 		"a new broker":              {files: []string{hour}, file: second, want: "retention.ms=3600000"},
 		"the longest counts":        {files: []string{hour, day}, file: hour, want: "retention.ms=86400000"},
-		"beside an unknown file":    {files: []string{unknown, hour}, file: second, want: "retention.ms=3600000"},
+		"beside an unknown file":    {files: []string{unknown, hour}, file: second, want: "retention.ms=-1"},
 		"an unknown earlier file":   {files: []string{hour, hour, unknown}, file: second, want: "retention.ms=3600000"},
 		"a size limit":              {files: []string{"{}"}, file: `{"log.retention.bytes": "1"}`, want: "retention.bytes=-1"},
 		"another policy":            {files: []string{"{}"}, file: compact, want: "cleanup.policy=delete"},

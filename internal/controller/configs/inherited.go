@@ -87,7 +87,7 @@ func (m *Manager) PinInherited(broker int32, fileText string, isRunning bool, to
 		if old == nil || change.IsHarmless() {
 			continue
 		}
-		value := topicpolicy.Longest(key, *old, m.inherited(key, m.brokerValue))
+		value := m.pinnedValue(broker, key, *old)
 		for topic := range topics {
 			if len(records) < limit && policy.Protects(topic) && dependsOnDefault(topic, key, m.value) {
 				records = append(records, Record(Resource{Topic, topic}, key, value, true))
@@ -95,6 +95,18 @@ func (m *Manager) PinInherited(broker int32, fileText string, isRunning bool, to
 		}
 	}
 	return records
+}
+
+// pinnedValue returns the value that a protected topic gets in place of old, the earlier default of a broker. It holds
+// on all brokers, so a retention is the longest of theirs, and has no limit if another broker's is unknown.
+func (m *Manager) pinnedValue(broker int32, key, old string) string {
+	for id, file := range m.files.All() {
+		isUnknown := inheritedOn(Resource{Broker, strconv.Itoa(int(id))}, file, key, m.brokerValue) == nil
+		if isUnknown && id != broker && key != "cleanup.policy" {
+			return "-1"
+		}
+	}
+	return topicpolicy.Longest(key, old, m.inherited(key, m.brokerValue))
 }
 
 // earlierValue returns the default with which a broker's new file is compared: the broker's own, if the controller knows
