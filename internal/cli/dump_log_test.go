@@ -58,6 +58,19 @@ func TestDumpLogPrintsWhatKafkaPrints(t *testing.T) {
 	}
 }
 
+func TestAnActiveSegmentsEmptyIndexesAreNoMismatch(t *testing.T) {
+	log, err := os.ReadFile("testdata/dump/index/00000000000000002124.log")
+	needs(t, err)
+	base := filepath.Join(t.TempDir(), "00000000000000002124")
+	for ending, data := range map[string][]byte{".log": log, ".index": make([]byte, 48), ".timeindex": make([]byte, 48)} {
+		needs(t, os.WriteFile(base+ending, data, 0o600))
+	}
+	_, errs, code := runTool(t, "", "dump-log", "--verify-index-only", "--files", base+".index,"+base+".timeindex")
+	if code != 0 || errs != "" {
+		t.Errorf("exit code %d: %s", code, errs)
+	}
+}
+
 // What is wrong with a file is said in one line, or in Kafka's lists at the end.
 func TestDumpLogComplains(t *testing.T) {
 	log, err := os.ReadFile("testdata/dump/index/00000000000000002124.log")

@@ -74,7 +74,8 @@ func (d *dump) index(name string) error {
 		if err != nil {
 			return fmt.Errorf("%s: entry of offset %d: no batch at position %d of the log: %w", name, e.offset, e.position, err)
 		}
-		if last != e.offset {
+		isUnused := e == indexEntry{offset: base} // an active segment's index begins with zeros until it gets an entry
+		if last != e.offset && !isUnused {
 			d.indexMismatches.add(absolute(name), "Index offset: %d, log offset: %d", e.offset, last)
 		}
 		if !d.verifyOnly {
@@ -145,8 +146,10 @@ func (d *dump) timeIndex(name string) error {
 		if at := sort.Search(len(offsets), func(i int) bool { return offsets[i].offset > e.offset }); at > 0 {
 			log.pos = offsets[at-1].position
 		}
-		if err := d.checkTimeEntry(name, log, e, previous); err != nil {
-			return err
+		if isUnused := (e == timeEntry{offset: base}); !isUnused {
+			if err := d.checkTimeEntry(name, log, e, previous); err != nil {
+				return err
+			}
 		}
 		if !d.verifyOnly {
 			fmt.Fprintf(d.out, "timestamp: %d offset: %d\n", e.timestamp, e.offset)
