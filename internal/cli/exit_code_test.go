@@ -65,8 +65,9 @@ var exitCases = []exitCase{
 	{1, 1, "narrow: streams-groups --delete-offsets --group r0 --input-topic t0", denied},
 	{1, 1, "leader-election --election-type preferred --path-to-json-file $DIR/solo.json", `failed for 1 of`},
 	{1, 1, "reassign-partitions --execute --reassignment-json-file $DIR/solo.json", `broker 2 does not exist or is down`},
-	{1, 1, "reassign-partitions --verify --reassignment-json-file $DIR/solo.json", `its throttle stays`},
-	{1, 1, "reassign-partitions --cancel --reassignment-json-file $DIR/solo.json", `its throttle stays`},
+	{1, 1, "reassign-partitions --verify --reassignment-json-file $DIR/verify-$AS_KAFKA", `its throttle stays`},
+	{1, 1, "reassign-partitions --cancel --reassignment-json-file $DIR/cancel-$AS_KAFKA", `its throttle stays`},
+	{0, 0, "reassign-partitions --verify --reassignment-json-file $DIR/solo.json", `is completed`}, // it has no throttle
 	{1, 1, "transactions abort --topic t0 --partition 0 --start-offset 0", `no open transaction`},
 	{1, 1, "narrow: transactions forceTerminateTransaction --transactionalId x", denied},
 	{1, 1, "features upgrade --feature group.version=9", `1 of 1 feature updates failed`},
@@ -275,6 +276,11 @@ func partlyBrokenCluster(t *testing.T) map[string]string {
 		awaitResult(t, "topics --create --replica-assignment 1 --topic "+topic+at, 0, "")
 	}
 	awaitResult(t, "topics --create --replica-assignment 2 --topic solo"+at, 0, "")
+	for _, topic := range []string{"verify-false", "verify-true", "cancel-false", "cancel-true"} { // each run clears its throttle
+		awaitResult(t, "topics --create --replica-assignment 2 --config leader.replication.throttled.replicas=0:2 --topic "+topic+at, 0, "")
+		plan := fmt.Sprintf(`{"partitions":[{"topic":%q,"partition":0,"replicas":[2]}]}`, topic)
+		needs(t, os.WriteFile(filepath.Join(dir, topic), []byte(plan), 0o600))
+	}
 	awaitResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group g0 --topic solo"+at, 0, "")
 	awaitResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group r0 --group d1 --topic t0"+at, 0, "")
 	awaitResult(t, "share-groups --reset-offsets --to-earliest --execute --group s0 --topic t0"+at, 0, "")

@@ -286,8 +286,21 @@ func sameFor(brokers []int32, values configValues) map[string]configValues {
 }
 
 // set changes the throttles of topics or brokers. It only warns of a broker that is down: that takes no change, and
-// moving its replicas away must stay possible. But a throttle that stays behind makes the run incomplete.
+// moving its replicas away must stay possible.
 func (t *reassignment) set(ctx context.Context, kind kmsg.ConfigResourceType, values map[string]configValues) error {
+	down, err := t.setWhereUp(ctx, kind, values)
+	t.warnOfDown(down)
+	return err
+}
+
+func (t *reassignment) warnOfDown(brokers []string) {
+	for _, id := range brokers {
+		fmt.Fprintf(t.Err, "Warning: broker %s is down, so its throttle stays as it is. If it returns, run --verify again.\n", id)
+	}
+}
+
+// setWhereUp is set without the warning. It returns the brokers that are down.
+func (t *reassignment) setWhereUp(ctx context.Context, kind kmsg.ConfigResourceType, values map[string]configValues) (down []string, _ error) {
 	changes := map[string][]admin.ConfigChange{}
 	for name := range values {
 		for _, key := range slices.Sorted(maps.Keys(values[name])) {
@@ -301,12 +314,9 @@ func (t *reassignment) set(ctx context.Context, kind kmsg.ConfigResourceType, va
 	results := t.AlterConfigs(ctx, kind, changes)
 	for _, name := range slices.Sorted(maps.Keys(results)) {
 		if errors.Is(results[name].Err, admin.ErrNodeDown) {
-			fmt.Fprintf(t.Err, "Warning: broker %s is down, so its throttle stays as it is. If it returns, run --verify again.\n", name)
+			down = append(down, name)
 			delete(results, name)
-			if isRemoval := changes[name][0].Value == nil; isRemoval {
-				t.MarkIncomplete()
-			}
 		}
 	}
-	return results.Report(t.Client, "Changed the throttle of", strings.ToLower(kind.String()))
+	return down, results.Report(t.Client, "Changed the throttle of", strings.ToLower(kind.String()))
 }

@@ -138,7 +138,11 @@ func (t *reassignment) clearThrottles(ctx context.Context, p *plan) error {
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
 	fmt.Fprintf(t.Out, "Clearing broker-level throttles on broker%s %s\n", plural(len(brokers)), admin.JoinIDs(brokers))
-	err = t.set(ctx, kmsg.ConfigResourceTypeBroker, sameFor(brokers, configValues{leaderRate: nil, followerRate: nil, dirsRate: nil}))
+	down, err := t.setWhereUp(ctx, kmsg.ConfigResourceTypeBroker, sameFor(brokers, configValues{leaderRate: nil, followerRate: nil, dirsRate: nil}))
+	if len(down) > 0 && t.mayBeThrottled(ctx, p) {
+		t.warnOfDown(down)
+		t.MarkIncomplete()
+	}
 	topics := p.topics()
 	fmt.Fprintf(t.Out, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), strings.Join(topics, ","))
 	changes := map[string]configValues{}
@@ -146,6 +150,17 @@ func (t *reassignment) clearThrottles(ctx context.Context, p *plan) error {
 		changes[topic] = configValues{leaderReplicas: nil, followerReplicas: nil}
 	}
 	return errors.Join(err, t.set(ctx, kmsg.ConfigResourceTypeTopic, changes))
+}
+
+// mayBeThrottled reports whether a plan may have a throttle. --throttle lists replicas in the topics' settings, but a
+// throttle for moves between directories shows only on their broker.
+func (t *reassignment) mayBeThrottled(ctx context.Context, p *plan) bool {
+	for _, listed := range t.ConfigValues(ctx, kmsg.ConfigResourceTypeTopic, leaderReplicas, p.topics()) {
+		if listed.Err != nil || listed.Value != "" {
+			return true
+		}
+	}
+	return len(p.dirs) > 0
 }
 
 func cancelReassignment(ctx context.Context, t *reassignment) error {
