@@ -112,24 +112,34 @@ func (n *Node) NotApplied(key string) string {
 	switch {
 	case !n.HasRole(RoleBroker) && (key == "listeners" || key == protocolMapKey):
 		return "a controller takes its listeners only from its file"
-	case !IsListenerSecurity(key):
+	case !isListenerSecurity(key):
 	case d.Name == key || slices.ContainsFunc(n.ListenerNames(), func(name string) bool { return BelongsTo(key, name) }):
 		return "listeners of the properties file take only key and trust stores from the dynamic settings; set it in the file and restart"
 	}
 	return ""
 }
 
-// IsListenerSecurity reports whether a key is a TLS or SASL setting that a listener of the properties
+// isListenerSecurity reports whether a key is a TLS or SASL setting that a listener of the properties
 // file takes only from that file.
-func IsListenerSecurity(key string) bool {
+func isListenerSecurity(key string) bool {
 	d := BrokerDef(key)
 	return d != nil && d.IsSecurity() && !isStoreKey(d.Name)
+}
+
+// DecidesAccess reports whether a key is one of isListenerSecurity that can change who gets in. The others only
+// say when a node renews its own login.
+func DecidesAccess(key string) bool {
+	if !isListenerSecurity(key) {
+		return false
+	}
+	renewal := []string{"sasl.kerberos.min.time.before.relogin", "sasl.kerberos.ticket.renew.", "sasl.login.refresh."}
+	return !slices.ContainsFunc(renewal, func(prefix string) bool { return strings.HasPrefix(BrokerDef(key).Name, prefix) })
 }
 
 // checkApplies fails if a new dynamic value is for a listener of the file, which would go on with
 // another one. For example, a user who was taken out of a JAAS entry would still log in.
 func (n *Node) checkApplies(key, value string) error {
-	if inFile, _ := n.Lookup(key); !IsListenerSecurity(key) || value == inFile {
+	if inFile, _ := n.Lookup(key); !DecidesAccess(key) || value == inFile {
 		return nil
 	}
 	for _, name := range n.ListenerNames() {

@@ -155,7 +155,7 @@ func TestStoredSettingsThatKafkaDoesNotApply(t *testing.T) {
 		toolFails(t, "would have no effect on listener", n.alterArgs(t, change)...)
 	}
 	toolFails(t, "only the broker knows", "configs", "--bootstrap-controller", n.Controller, "--broker", "1", "--alter", "--add-config-file", file(t, withoutAlice))
-	tool(t, n.alterArgs(t, "max.connections=1000")...)
+	tool(t, n.alterArgs(t, "max.connections=1000", "sasl.kerberos.min.time.before.relogin=58000")...)
 	tool(t, "configs", "--bootstrap-server", n.Bootstrap, "--broker", "1", "--alter", "--delete-config", clients+"plain.sasl.jaas.config")
 }
 

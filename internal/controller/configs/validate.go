@@ -73,7 +73,7 @@ func (m *Manager) validateRecord(r *metadata.ConfigRecord, cordonedDirs string, 
 	case isBroker && r.Name == cordonedDirsKey && !forwarded && r.Value != nil && !isSubset(*r.Value, cordonedDirs):
 		return invalid(res,
 			"a controller can only remove directories from %s; send the request to the broker to add one", r.Name)
-	case isBroker && !forwarded && r.Value != nil && config.IsListenerSecurity(r.Name):
+	case isBroker && !forwarded && r.Value != nil && config.DecidesAccess(r.Name):
 		return invalid(res, "only the broker knows whether %s would take effect; send the request to it, or change the node's properties file", r.Name)
 	case r.Value != nil && len(*r.Value) > maxValueBytes:
 		return invalid(res, "the value of %s has %d bytes; use at most %d", r.Name, len(*r.Value), maxValueBytes)
