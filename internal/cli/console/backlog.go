@@ -24,9 +24,9 @@ func newBacklog(maxBytes int64) *backlog {
 	return &backlog{records: make(chan *kgo.Record, maxRecords), maxBytes: maxBytes, released: make(chan struct{}, 1)}
 }
 
-var errInputLeft = errors.New("interrupted before the end of the input; the remaining lines were not sent")
+var errInputLeft = errors.New("interrupted before the end of the input; any further lines were not sent")
 
-// fill reads records until the input or ctx ends. In the second case, it fails as soon as there is more input.
+// fill reads records until the input or ctx ends.
 func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 	for ctx.Err() == nil {
 		if b.bytes.Load() > b.maxBytes {
@@ -37,6 +37,9 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 			continue
 		}
 		r, err := reader.next()
+		if errors.Is(err, io.EOF) && ctx.Err() != nil { // the same Ctrl-C may have ended the pipe's writer
+			break
+		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -51,10 +54,7 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 			return errInputLeft
 		}
 	}
-	if reader.hasMore() {
-		return errInputLeft
-	}
-	return nil
+	return reader.interrupted()
 }
 
 // release frees the space of records that the sender has taken.

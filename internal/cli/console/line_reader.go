@@ -24,6 +24,7 @@ type lineReader struct {
 	nullMarker                                  *string
 	in                                          *bufio.Reader
 	prompt                                      io.Writer // nil without a terminal
+	isTyped                                     bool      // the input is a terminal
 	line                                        int
 	skipLF                                      bool
 	maxLineBytes                                int64
@@ -157,10 +158,13 @@ func (r *lineReader) parse(line string) (_ *kgo.Record, err error) {
 	return rec, nil
 }
 
-// hasMore waits for the next byte of the input, and reports whether there is one.
-func (r *lineReader) hasMore() bool {
-	_, err := r.in.Peek(1)
-	return err == nil
+// interrupted returns the error for a signal before the end of the input. Nobody can tell whether a pipe would have
+// had more. At a terminal, a signal is a usual way to end.
+func (r *lineReader) interrupted() error {
+	if r.isTyped {
+		return nil
+	}
+	return errInputLeft
 }
 
 // cut splits rest at a separator. Without one it is an error, unless errors are ignored.

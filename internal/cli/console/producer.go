@@ -187,10 +187,14 @@ func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineR
 		return nil, err
 	}
 	reader, err := newLineReader(topic, props.merge(s.Err, "reader properties", readerProperties), s.In)
-	if err == nil && command.IsTerminal(s.In) && command.IsTerminal(s.Out) {
+	if err != nil {
+		return nil, err
+	}
+	reader.isTyped = command.IsTerminal(s.In)
+	if reader.isTyped && command.IsTerminal(s.Out) {
 		reader.prompt = s.Out
 	}
-	return reader, err
+	return reader, nil
 }
 
 // producerFlags are the flags that stand for a setting. A given flag wins over the setting, and the
@@ -259,10 +263,10 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 			input.release(chunk)
 		}
 	}
-	var unread error
+	unread := reader.interrupted()
 	select {
 	case unread = <-readErr:
-	case <-time.After(inputPatience):
+	default:
 	}
 	rest := input.drain()
 	if sync && len(rest) > 0 {
@@ -271,10 +275,6 @@ func produceLines(ctx context.Context, sender *sender, reader *lineReader, sync 
 	sender.send(rest)
 	return unread
 }
-
-// inputPatience is how long the tool waits after a signal to see whether more input is ready. A terminal or an idle
-// pipe has none, and a signal is its usual end.
-const inputPatience = 100 * time.Millisecond
 
 // fillChunk adds the records that arrive within linger.ms. Once they fill a batch, it waits only
 // briefly for more.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -60,8 +61,48 @@ func TestInterruptedProducerCountsWaitingLines(t *testing.T) {
 	fmt.Fprint(stdin, strings.Repeat("waiting\n", 99))
 	fmt.Fprint(stdin, "unfinished") // returns when the producer has taken all lines before it
 	interrupt()
-	must(<-done)
+	if err := <-done; !errors.Is(err, errInputLeft) {
+		t.Errorf("the producer ended with %v, although its input had not", err)
+	}
 	if sender.lost != 100 {
 		t.Errorf("counted %d lost records, want 100", sender.lost)
+	}
+}
+
+// readFunc is an input that a test controls.
+type readFunc func(p []byte) (int, error)
+
+func (f readFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestASignalFailsTheProducerUnlessItsInputIsTyped(t *testing.T) {
+	for _, c := range []struct {
+		name                  string
+		isTyped, endsAtSignal bool
+		want                  error
+	}{
+		{"a pipe that is silent for now", false, false, errInputLeft},
+		{"a pipe whose writer the signal ends too", false, true, errInputLeft},
+		{"a terminal", true, false, nil},
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		reader, err := newLineReader("t", nil, readFunc(func([]byte) (int, error) {
+			interrupt()
+			if !c.endsAtSignal {
+				<-t.Context().Done()
+			}
+			return 0, io.EOF
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reader.isTyped = c.isTyped
+		sender, err := newSender(admin.NewSettings(admin.ConsoleProducer, nil, nil), []string{"127.0.0.1:1"}, io.Discard, ctx.Done())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := produceLines(ctx, sender, reader, false); !errors.Is(err, c.want) {
+			t.Errorf("%s: the producer ended with %v, want %v", c.name, err, c.want)
+		}
+		sender.close()
 	}
 }
