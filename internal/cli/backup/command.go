@@ -193,6 +193,17 @@ func (s *session) alternatives() (parts []*regexp.Regexp) {
 	return parts
 }
 
+// unmatchedParts returns a sentence for each alternative of --topics that matches no topic of a checkpoint.
+func (s *session) unmatchedParts(checkpoint *archive.Checkpoint) (problems []string) {
+	names := checkpoint.State.Topics.Keys()
+	for _, part := range s.alternatives() {
+		if !slices.ContainsFunc(names, part.MatchString) {
+			problems = append(problems, fmt.Sprintf("A part of --topics, %s, matches no topic of the checkpoint.", part))
+		}
+	}
+	return problems
+}
+
 // duration returns a flag's duration, which must be at least a minimum.
 func (s *session) duration(flag string, minimum time.Duration) (time.Duration, error) {
 	text, _ := s.cmd.Flags().GetString(flag)

@@ -156,6 +156,12 @@ func TestATypoInTopicsDropsNothingUnnoticed(t *testing.T) {
 	s.run("ottla backup expire --store s3://backups/prod --keep 0s --dry-run", 0, "older than --keep: prices")
 }
 
+func TestOneRunFailsIfAPartOfTopicsMatchesNothing(t *testing.T) {
+	s := newSite(t, ottlatest.Topic("prices", 1))
+	s.run(runLine+" --once --topics orders|pricse", 1, "has 1 topic", "^pricse$, matches no topic")
+	s.run(runLine+" --once --topics orders|prices", 0, "has 2 topics")
+}
+
 func TestADryRunFindsWhatWouldStopTheRestore(t *testing.T) {
 	s := newSite(t, ottlatest.Allow("backup", "All", ottlatest.OnCluster()), ottlatest.Allow("backup", "Describe", ottlatest.OnTopic("*")),
 		ottlatest.Allow("backup", "AlterConfigs", ottlatest.OnTopic("granted")))

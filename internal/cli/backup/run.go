@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,6 +85,10 @@ func (s *session) run() error {
 		status.Last.Number, archive.FormatTime(status.Last.TimeMs), plural.Count(len(status.Last.State.Topics), "topic"), plural.Count(len(status.Last.State.Groups), "group"), archive.FormatSize(status.Bytes))
 	if status.MissedOffsets > 0 {
 		return errors.New("the cluster has deleted records before they were backed up; ottla backup list names them; run the backup more often")
+	}
+	if problems := s.unmatchedParts(status.Last); len(problems) > 0 {
+		s.printf("%s", strings.Join(problems, "\n"))
+		return errors.New("the backup lacks a part of --topics; correct or remove that part, or give the user Describe on its topic")
 	}
 	return nil
 }

@@ -123,11 +123,7 @@ func (s *session) comparison() (func(*archive.Archive) ([]string, error), error)
 		cluster := source.New(source.Options{Env: s.env, Queue: a.Task.Queue, Dialer: c.dialer, Name: "cluster", ClientID: c.clientID, Bootstrap: c.bootstrap, IsBackup: true})
 		defer cluster.Close()
 		result, err := upkeep.Compare(a, checkpoint, topics, cluster)
-		for _, required := range s.alternatives() {
-			if !slices.ContainsFunc(checkpoint.State.Topics.Keys(), required.MatchString) {
-				result.Problems = append(result.Problems, fmt.Sprintf("A part of --topics, %s, matches no topic of the checkpoint.", required))
-			}
-		}
+		result.Problems = append(result.Problems, s.unmatchedParts(checkpoint)...)
 		if result.Uncovered > 0 && s.cmd.Flags().Changed("max-age") {
 			result.Problems = append(result.Problems, fmt.Sprintf("The backup lacks %s; for one that is older than the checkpoint, "+
 				"check the backup's --topics, or leave it out here with --exclude.", plural.Count(result.Uncovered, "topic")))
