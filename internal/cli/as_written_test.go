@@ -114,3 +114,10 @@ func TestAnInterruptedProducerFailsIfInputIsLeft(t *testing.T) {
 		t.Errorf("exit code %d and:\n%s", code, &errs)
 	}
 }
+
+func TestTerminatingAnUnknownTransactionalIDNamesTheDoubt(t *testing.T) {
+	t.Parallel()
+	line := "ottla transactions -b " + ottlatest.Start(t).BootstrapServers() + " forceTerminateTransaction --transactionalId typo"
+	expectResult(t, line, 0, `"typo" got its first epoch`)
+	expectResult(t, line, 0, `^$`)
+}

@@ -187,6 +187,9 @@ func (t *tool) terminate(ctx context.Context) error {
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
+		if err == nil && resp.ProducerEpoch == 0 {
+			fmt.Fprintf(t.Err, "Transactional id %q got its first epoch, as an unknown id does; ottla transactions list shows the known ids.\n", t.id)
+		}
 		return admin.Done{}, err
 	})
 	if err != nil {
