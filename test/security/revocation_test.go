@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -171,4 +172,19 @@ func TestUserThatRemovesItselfFromAListenerGetsTheResponse(t *testing.T) {
 	check(t, err)
 	check(t, kerr.ErrorForCode(resp.Resources[0].ErrorCode))
 	own.expectEnd("the connection closes after the response")
+}
+
+// Kafka's tool asks for the tokens of no owner, so a user cannot find the token to revoke.
+func TestDescribingTokensWithoutAnOwnerShowsThem(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	token, err := n.token(t, plainLogin("bob", secret))
+	check(t, err)
+	login := file(t, saslPlaintext, "sasl.mechanism=PLAIN", plainModule+` username="bob" password="`+secret+`";`)
+	eventually(t, "the tool shows the token", func() error {
+		if out := tool(t, "delegation-tokens", "--describe", "-b", n.addr, "--command-config", login); !strings.Contains(out, token.TokenID) {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
