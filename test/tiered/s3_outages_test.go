@@ -77,7 +77,13 @@ func TestS3Outages(t *testing.T) {
 			http.Error(w, "<Error><Code>SlowDown</Code></Error>", http.StatusServiceUnavailable)
 		}},
 	} {
-		outage.Store(&o.serve)
+		outage.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Range") == "bytes=0-0" { // the check of the store, without which no upload would meet the outage
+				proxy.ServeHTTP(w, r)
+				return
+			}
+			o.serve(w, r)
+		})))
 		c.send(producer, 2*perMiB)
 		await(t, "a remote read fails", func() bool {
 			_, err := c.fetchRemote()
