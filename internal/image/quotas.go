@@ -111,6 +111,21 @@ func (d *quotasDelta) diffAgainst(next *ClientQuotas) {
 	replaceRows(&d.tableDelta, next.byEntity, func(a, b *ClientQuota) bool { return maps.Equal(a.Values, b.Values) })
 }
 
+// ClientQuotas returns the entities whose quotas were set or removed, in a fixed order.
+func (d *Delta) ClientQuotas() (entities [][]QuotaEntity) {
+	if d.quotas == nil {
+		return nil
+	}
+	for _, key := range changedKeys(&d.quotas.tableDelta) {
+		before, _ := d.quotas.base.get(key)
+		after, _ := d.quotas.get(key)
+		if q := cmp.Or(after, before); q != nil {
+			entities = append(entities, q.Entity)
+		}
+	}
+	return entities
+}
+
 // ProducerIDs is Kafka's ProducerIdsImage. Next is the first producer id that has not been
 // allocated.
 type ProducerIDs struct{ Next int64 }

@@ -211,7 +211,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.wire()
-	n.loader.AddPublisher(&quotaPublisher{quotas: o.Quotas, logger: n.env.Logger()})
+	n.loader.AddPublisher(newQuotaPublisher(o.Quotas, n.env.Logger()))
 	return nil
 }
 

@@ -34,10 +34,13 @@ type Manager struct {
 
 // meter keeps a leaky bucket for each group of clients that share a quota of one kind.
 type meter struct {
-	burst    time.Duration         // a bucket holds this much time's worth of its rate
-	maxDelay time.Duration         // bounds one throttle time
-	period   time.Duration         // debt expires after one to two periods; 0 means never
-	rates    atomic.Pointer[Rates] // nil without quotas
+	burst    time.Duration // a bucket holds this much time's worth of its rate
+	maxDelay time.Duration // bounds one throttle time
+	period   time.Duration // debt expires after one to two periods; 0 means never
+
+	hasRates atomic.Bool // spares the lock without quotas
+	ratesMu  striped.RWMutex
+	rates    Rates
 
 	// mu guards the map and the times of the sweep. A bucket needs mu for writing, or mu for reading and
 	// its own lock, so clients with different quotas do not wait for each other.
@@ -75,25 +78,32 @@ func NewManager(n *config.Node, now func() time.Duration) *Manager {
 	return m
 }
 
-// Set replaces the quotas of one kind. Past use still counts, but a lower rate does not prolong it.
-func (m *Manager) Set(kind Kind, rates Rates) {
-	if len(rates) == 0 {
-		m.meters[kind].rates.Store(nil)
-	} else {
-		m.meters[kind].rates.Store(&rates)
+// Set adds, changes and removes quotas of one kind at once, and keeps the others. Past use still counts, but a
+// lower rate does not prolong it.
+func (m *Manager) Set(kind Kind, rates Rates, removed ...Entity) {
+	x := &m.meters[kind]
+	x.ratesMu.Lock()
+	defer x.ratesMu.Unlock()
+	if x.rates == nil {
+		x.rates = Rates{}
 	}
+	for _, e := range removed {
+		delete(x.rates, e)
+	}
+	maps.Copy(x.rates, rates)
+	x.hasRates.Store(len(x.rates) > 0)
 }
 
 // Limits reports whether any client has a quota of a kind.
-func (m *Manager) Limits(kind Kind) bool { return m != nil && m.meters[kind].rates.Load() != nil }
+func (m *Manager) Limits(kind Kind) bool { return m != nil && m.meters[kind].hasRates.Load() }
 
 func (m *Manager) resolve(kind Kind, c Client) (rate float64, group Client, ok bool) {
-	if m != nil {
-		if rates := m.meters[kind].rates.Load(); rates != nil {
-			return rates.resolve(c)
-		}
+	if !m.Limits(kind) {
+		return 0, group, false
 	}
-	return 0, group, false
+	x := &m.meters[kind]
+	defer x.ratesMu.RLock().RUnlock()
+	return x.rates.resolve(c)
 }
 
 // Rate returns a client's quota per second, if it has one.
