@@ -195,3 +195,30 @@ func (d *Delta) ACLs() (removed, added []*metadata.AccessControlEntryRecord) {
 	}
 	return removed, added
 }
+
+// RevokesLogins reports whether the delta removes a SCRAM credential or a delegation token of its base, or shortens
+// the lifetime of such a token.
+func (d *Delta) RevokesLogins() bool {
+	return (d.scram != nil && d.scram.revokes()) || (d.tokens != nil && d.tokens.revokes())
+}
+
+func (d *scramDelta) revokes() bool {
+	for key := range d.changed {
+		_, existed := d.base.get(key)
+		if _, exists := d.get(key); existed && !exists {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *tokensDelta) revokes() bool {
+	for id := range d.changed {
+		before, existed := d.base.get(id)
+		after, exists := d.get(id)
+		if existed && (!exists || after.ExpirationTimestamp < before.ExpirationTimestamp || after.MaxTimestamp < before.MaxTimestamp) {
+			return true
+		}
+	}
+	return false
+}

@@ -15,9 +15,8 @@ const storeCheckInterval = 2 * time.Second
 
 // revocationPublisher closes the connections whose SCRAM credential or delegation token is gone.
 type revocationPublisher struct {
-	n      *Node
-	scram  *image.Scram
-	tokens *image.DelegationTokens
+	n             *Node
+	sawFirstImage bool
 }
 
 // Name implements image.Publisher.
@@ -26,14 +25,13 @@ func (*revocationPublisher) Name() string { return "revocations" }
 // OnControllerChange implements image.Publisher.
 func (*revocationPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
-// OnMetadataUpdate implements image.Publisher. Images share the parts that have not changed.
-func (p *revocationPublisher) OnMetadataUpdate(_ *image.Delta, img *image.Image, _ image.Manifest) {
-	if img.Scram == p.scram && img.DelegationTokens == p.tokens {
-		return
+// OnMetadataUpdate implements image.Publisher. The first delta has no removals, although a client may have logged
+// in by an earlier image. Later, a new user or a renewed token costs no look at the connections.
+func (p *revocationPublisher) OnMetadataUpdate(d *image.Delta, _ *image.Image, _ image.Manifest) {
+	if !p.sawFirstImage || d.RevokesLogins() {
+		p.n.server.CloseRevoked()
 	}
-	p.scram = img.Scram
-	p.tokens = img.DelegationTokens
-	p.n.server.CloseRevoked()
+	p.sawFirstImage = true
 }
 
 // watchTrustStores starts to look at the stores' files, unless it has done so or no listener has TLS.
