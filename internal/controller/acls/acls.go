@@ -6,6 +6,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/controller/operation"
@@ -24,19 +25,19 @@ const clusterResource = "kafka-cluster"
 type Manager struct {
 	Limit operation.Limit
 
-	logger        *slog.Logger
-	newEntryID    func() uuid.UUID
-	entries       timeline.Map[uuid.UUID, *metadata.AccessControlEntryRecord]
-	bindingCounts timeline.Map[acl.Binding, int] // the number of entries with each binding; a binding is an ACL without its id
+	logger     *slog.Logger
+	newEntryID func() uuid.UUID
+	entries    timeline.Map[uuid.UUID, *metadata.AccessControlEntryRecord]
+	byBinding  timeline.Map[acl.Binding, entryList] // in the order of the ids; a binding is an ACL without its id
 }
 
 // New returns a manager without ACLs. newID returns the id for a new entry.
 func New(logger *slog.Logger, registry *timeline.Registry, newID func() uuid.UUID) *Manager {
 	return &Manager{
-		logger:        logger,
-		newEntryID:    newID,
-		entries:       timeline.NewMap[uuid.UUID, *metadata.AccessControlEntryRecord](registry, uuid.UUID.Compare),
-		bindingCounts: timeline.NewMap[acl.Binding, int](registry, compareBindings),
+		logger:     logger,
+		newEntryID: newID,
+		entries:    timeline.NewMap[uuid.UUID, *metadata.AccessControlEntryRecord](registry, uuid.UUID.Compare),
+		byBinding:  timeline.NewMap[acl.Binding, entryList](registry, compareBindings),
 	}
 }
 
@@ -61,7 +62,7 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		result := protocol.NewCreateAclsResponseAclCreationResult()
 		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
-		} else if !created[b] && !m.bindingCounts.Has(b) {
+		} else if !created[b] && !m.byBinding.Has(b) {
 			created[b], records = true, append(records, entry(m.newEntryID(), b))
 		} else if id, isCopy := m.copyOf(b, owners); isCopy && !created[b] {
 			created[b], records = true, append(records, removal(id), entry(m.newEntryID(), b))
@@ -176,8 +177,10 @@ func (m *Manager) Replay(r *metadata.AccessControlEntryRecord) error {
 		return fmt.Errorf("ACL id %s is already in use", r.Id)
 	}
 	m.entries.Put(r.Id, r)
-	n, _ := m.bindingCounts.Get(bindingOf(r))
-	m.bindingCounts.Put(bindingOf(r), n+1)
+	equal, _ := m.byBinding.Get(bindingOf(r))
+	equal = append(slices.Clip(equal), r) // snapshots share the old list
+	slices.SortFunc(equal, compareIDs)
+	m.byBinding.Put(bindingOf(r), equal)
 	m.logger.Debug("Replayed ACL", "id", r.Id, "acl", bindingOf(r))
 	return nil
 }
@@ -188,23 +191,24 @@ func (m *Manager) ReplayRemove(r *metadata.RemoveAccessControlEntryRecord) error
 	if !ok {
 		return fmt.Errorf("no ACL with id %s", r.Id)
 	}
-	if n, _ := m.bindingCounts.Get(bindingOf(entry)); n > 1 {
-		m.bindingCounts.Put(bindingOf(entry), n-1)
+	if equal, _ := m.byBinding.Get(bindingOf(entry)); len(equal) > 1 {
+		i := slices.Index(equal, entry)
+		m.byBinding.Put(bindingOf(entry), slices.Concat(equal[:i], equal[i+1:]))
 	} else {
-		m.bindingCounts.Delete(bindingOf(entry))
+		m.byBinding.Delete(bindingOf(entry))
 	}
 	m.logger.Debug("Replayed ACL removal", "id", r.Id)
 	return nil
 }
 
-// CheckIndexes compares the binding counts with the entries. Tests call it after each event.
+// CheckIndexes compares the index of bindings with the entries. Tests call it after each event.
 func (m *Manager) CheckIndexes() error {
-	counts := map[acl.Binding]int{}
+	want := map[acl.Binding]entryList{}
 	for _, r := range m.entries.All() {
-		counts[bindingOf(r)]++
+		want[bindingOf(r)] = append(want[bindingOf(r)], r)
 	}
-	if indexed := maps.Collect(m.bindingCounts.All()); !maps.Equal(indexed, counts) {
-		return fmt.Errorf("the ACL binding counts are %v, want %v", indexed, counts)
+	if indexed := maps.Collect(m.byBinding.All()); !maps.EqualFunc(indexed, want, slices.Equal) {
+		return fmt.Errorf("the ACLs by binding are %v, want %v", indexed, want)
 	}
 	return nil
 }
@@ -216,12 +220,15 @@ func bindingOf(r *metadata.AccessControlEntryRecord) acl.Binding {
 	}
 }
 
+func compareIDs(a, b *metadata.AccessControlEntryRecord) int { return a.Id.Compare(b.Id) }
+
+// compareBindings begins with the resource's name and the principal, which a search looks up.
 func compareBindings(a, b acl.Binding) int {
 	return cmp.Or(
-		cmp.Compare(a.ResourceType, b.ResourceType),
 		cmp.Compare(a.ResourceName, b.ResourceName),
-		cmp.Compare(a.PatternType, b.PatternType),
 		cmp.Compare(a.Principal, b.Principal),
+		cmp.Compare(a.ResourceType, b.ResourceType),
+		cmp.Compare(a.PatternType, b.PatternType),
 		cmp.Compare(a.Host, b.Host),
 		cmp.Compare(a.Operation, b.Operation),
 		cmp.Compare(a.Permission, b.Permission),

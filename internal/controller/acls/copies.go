@@ -25,7 +25,7 @@ func (m *Manager) ChangeCopies(owner uuid.UUID, change *mirrorledger.ACLChange, 
 		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			return nil, err
 		}
-		if id := mirrorledger.CopyID(owner, b); !m.bindingCounts.Has(b) && !m.entries.Has(id) && !seen[b] {
+		if id := mirrorledger.CopyID(owner, b); !m.byBinding.Has(b) && !m.entries.Has(id) && !seen[b] {
 			seen[b], records = true, append(records, entry(id, b))
 		}
 	}

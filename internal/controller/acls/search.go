@@ -1,6 +1,9 @@
 package acls
 
 import (
+	"math"
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -28,22 +31,16 @@ type entryList = []*metadata.AccessControlEntryRecord
 
 // search finds the entries for the filters of one request. Its lists are in the order of the ids.
 type search struct {
-	all                 entryList
-	byName, byPrincipal map[string]entryList
+	m *Manager
+	// The first filter without a resource's name fills these two.
+	all         entryList
+	byPrincipal map[string]entryList
 
 	found                      map[uuid.UUID]bool
 	comparisons, repeatedBytes int
 }
 
-func (m *Manager) newSearch() *search {
-	s := &search{byName: map[string]entryList{}, byPrincipal: map[string]entryList{}, found: map[uuid.UUID]bool{}}
-	for _, r := range m.entries.All() {
-		s.all = append(s.all, r)
-		s.byName[r.ResourceName] = append(s.byName[r.ResourceName], r)
-		s.byPrincipal[r.Principal] = append(s.byPrincipal[r.Principal], r)
-	}
-	return s
-}
+func (m *Manager) newSearch() *search { return &search{m: m, found: map[uuid.UUID]bool{}} }
 
 // find returns the entries that match a filter, or POLICY_VIOLATION once the request has reached a limit.
 func (s *search) find(filter acl.Filter) (matches entryList, _ error) {
@@ -68,14 +65,36 @@ func (s *search) find(filter acl.Filter) (matches entryList, _ error) {
 	return matches, nil
 }
 
-// candidates returns the shortest list that has all matches of a filter.
+// candidates returns a list that has all matches of a filter.
 func (s *search) candidates(filter acl.Filter) entryList {
-	list := s.all
 	if filter.ResourceName != nil && filter.PatternType != acl.Match {
-		list = s.byName[*filter.ResourceName]
+		return s.m.entriesOf(*filter.ResourceName, filter.Principal)
 	}
-	if filter.Principal != nil && len(s.byPrincipal[*filter.Principal]) < len(list) {
-		list = s.byPrincipal[*filter.Principal]
+	if s.byPrincipal == nil {
+		s.byPrincipal = map[string]entryList{}
+		for _, r := range s.m.entries.All() {
+			s.all = append(s.all, r)
+			s.byPrincipal[r.Principal] = append(s.byPrincipal[r.Principal], r)
+		}
 	}
+	if filter.Principal != nil {
+		return s.byPrincipal[*filter.Principal]
+	}
+	return s.all
+}
+
+// entriesOf returns the entries with a resource name, and with a principal unless that is nil.
+func (m *Manager) entriesOf(name string, principal *string) (list entryList) {
+	first := acl.Binding{ResourceName: name, ResourceType: math.MinInt8}
+	if principal != nil {
+		first.Principal = *principal
+	}
+	for b, equal := range m.byBinding.From(first) {
+		if b.ResourceName != name || (principal != nil && b.Principal != *principal) {
+			break
+		}
+		list = append(list, equal...)
+	}
+	slices.SortFunc(list, compareIDs)
 	return list
 }

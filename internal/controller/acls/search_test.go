@@ -18,7 +18,7 @@ func TestOnlyFiltersWithoutANameReachTheLimitOnComparisons(t *testing.T) {
 	m := New(slog.New(slog.DiscardHandler), timeline.NewRegistry(), nil)
 	for i := range entries {
 		id := uuid.UUID{byte(i >> 8), byte(i)}
-		m.entries.Put(id, &metadata.AccessControlEntryRecord{
+		_ = m.Replay(&metadata.AccessControlEntryRecord{
 			Id: id, ResourceType: acl.ResourceTopic, ResourceName: strconv.Itoa(i), Principal: "User:" + strconv.Itoa(i),
 		})
 	}
@@ -45,5 +45,22 @@ func TestOnlyFiltersWithoutANameReachTheLimitOnComparisons(t *testing.T) {
 	}
 	if _, err := s.find(groups); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("above the limit: %v", err)
+	}
+}
+
+func TestDeletingOneACLVisitsNoOther(t *testing.T) {
+	m := New(slog.New(slog.DiscardHandler), timeline.NewRegistry(), nil)
+	for i := range 1000 {
+		_ = m.Replay(&metadata.AccessControlEntryRecord{
+			Id: uuid.UUID{byte(i >> 8), byte(i)}, ResourceType: acl.ResourceTopic, ResourceName: "t", Principal: "User:" + strconv.Itoa(i),
+		})
+	}
+	s := m.newSearch()
+	matches, err := s.find(acl.Filter{
+		ResourceType: acl.ResourceAny, ResourceName: new("t"), PatternType: acl.PatternAny, Principal: new("User:50"),
+		Operation: acl.OperationAny, Permission: acl.PermissionAny,
+	})
+	if len(matches) != 1 || s.comparisons != 1 || s.all != nil {
+		t.Errorf("%d matches took %d comparisons and a list of %d entries; error %v", len(matches), s.comparisons, len(s.all), err)
 	}
 }

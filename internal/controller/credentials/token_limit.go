@@ -21,13 +21,16 @@ func tokenBytes(r *metadata.DelegationTokenRecord) int {
 	return n
 }
 
+// releaseBytes stops counting a token that is about to be replaced or removed.
+func (t *Tokens) releaseBytes(id string) {
+	if r, exists := t.byID.Get(id); exists {
+		t.usedBytes.Set(t.usedBytes.Get() - tokenBytes(r))
+	}
+}
+
 // checkCapacity returns THROTTLING_QUOTA_EXCEEDED if a new token would exceed maxTokenBytes.
 func (t *Tokens) checkCapacity(r *metadata.DelegationTokenRecord) error {
-	used := tokenBytes(r)
-	for _, other := range t.byID.All() {
-		used += tokenBytes(other)
-	}
-	if used <= maxTokenBytes {
+	if t.usedBytes.Get()+tokenBytes(r) <= maxTokenBytes {
 		return nil
 	}
 	t.logger.Warn("Refused a delegation token because all tokens are at their memory limit; expire unused tokens",

@@ -34,6 +34,7 @@ func TestTokensAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		tokens.Replay(last)
+		tokens.Replay(last) // a renewal takes no more memory
 	}
 	_, err := create()
 	if kerr.Code(err) != kerr.ThrottlingQuotaExceeded.Code {

@@ -48,6 +48,8 @@ type Tokens struct {
 	newID  func() uuid.UUID
 	byID   timeline.Map[string, *metadata.DelegationTokenRecord]
 	byHMAC timeline.Map[string, string] // maps an HMAC to its token's id; empty if no secret is configured
+
+	usedBytes *timeline.Value[int] // the sum of tokenBytes
 }
 
 // NewTokens returns a manager without tokens.
@@ -58,6 +60,8 @@ func NewTokens(logger *slog.Logger, registry *timeline.Registry, cfg TokenConfig
 		logger: logger, config: cfg, now: now, newID: newID,
 		byID:   timeline.NewOrderedMap[string, *metadata.DelegationTokenRecord](registry),
 		byHMAC: timeline.NewOrderedMap[string, string](registry),
+
+		usedBytes: timeline.NewValue(registry, 0),
 	}
 }
 
@@ -66,6 +70,8 @@ func (t *Tokens) All() iter.Seq2[string, *metadata.DelegationTokenRecord] { retu
 
 // Replay adds or replaces a token.
 func (t *Tokens) Replay(r *metadata.DelegationTokenRecord) {
+	t.releaseBytes(r.TokenId)
+	t.usedBytes.Set(t.usedBytes.Get() + tokenBytes(r))
 	t.byID.Put(r.TokenId, r)
 	if t.config.Secret != "" {
 		t.byHMAC.Put(string(TokenHMAC(t.config.Secret, r.TokenId)), r.TokenId)
@@ -75,6 +81,7 @@ func (t *Tokens) Replay(r *metadata.DelegationTokenRecord) {
 
 // ReplayRemove removes a token.
 func (t *Tokens) ReplayRemove(r *metadata.RemoveDelegationTokenRecord) {
+	t.releaseBytes(r.TokenId)
 	t.byID.Delete(r.TokenId)
 	if t.config.Secret != "" {
 		t.byHMAC.Delete(string(TokenHMAC(t.config.Secret, r.TokenId)))
