@@ -88,18 +88,20 @@ func (e aclEntry) String() string {
 type aclEntries struct {
 	resources []aclResource
 	of        map[aclResource][]aclEntry
+	has       map[binding]bool
 }
 
 func (e *aclEntries) add(r aclResource, list ...aclEntry) {
 	if e.of == nil {
-		e.of = map[aclResource][]aclEntry{}
+		e.of, e.has = map[aclResource][]aclEntry{}, map[binding]bool{}
 	}
 	if _, isKnown := e.of[r]; !isKnown {
 		e.resources = append(e.resources, r)
 		e.of[r] = nil
 	}
 	for _, one := range list {
-		if !slices.Contains(e.of[r], one) {
+		if !e.has[binding{r, one}] {
+			e.has[binding{r, one}] = true
 			e.of[r] = append(e.of[r], one)
 		}
 	}
@@ -359,7 +361,7 @@ func (t *acls) add(ctx context.Context) error {
 	fresh := &aclEntries{}
 	for _, r := range wanted.resources {
 		for _, e := range wanted.of[r] {
-			if slices.Contains(existing.of[r], e) {
+			if existing.has[binding{r, e}] {
 				fmt.Fprintf(t.Out, "Acl (pattern=%s, entry=%s) already exists.\n", r, e)
 				continue
 			}
@@ -451,7 +453,7 @@ func (e *aclEntries) print(s *command.Streams, match func(aclEntry) bool) {
 		if len(list) == 0 {
 			continue
 		}
-		slices.SortFunc(list, func(a, b aclEntry) int { return cmp.Compare(a.String(), b.String()) })
+		sortByText(list)
 		if s.JSON != nil {
 			for _, one := range list {
 				s.JSON.Add(one.json(r))
@@ -460,6 +462,15 @@ func (e *aclEntries) print(s *command.Streams, match func(aclEntry) bool) {
 		}
 		fmt.Fprintf(s.Out, "Current ACLs for resource `%s`:\n%s\n", r, indented(list))
 	}
+}
+
+// sortByText sorts entries as they are printed. It formats each entry once, and not for each comparison.
+func sortByText(list []aclEntry) {
+	texts := make(map[aclEntry]string, len(list))
+	for _, e := range list {
+		texts[e] = e.String()
+	}
+	slices.SortFunc(list, func(a, b aclEntry) int { return cmp.Compare(texts[a], texts[b]) })
 }
 
 // anyResource is the filter for all entries.

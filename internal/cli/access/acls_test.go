@@ -2,6 +2,8 @@ package access
 
 import (
 	"bufio"
+	"io"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,5 +23,20 @@ func TestEachQuestionHasItsAnswer(t *testing.T) {
 	}
 	if out.String() != "?\n?\n?\n?\n" {
 		t.Errorf("asked %q", out.String())
+	}
+}
+
+func TestListingFormatsAnEntryAFixedNumberOfTimes(t *testing.T) {
+	const entries = 1000
+	var all aclEntries
+	for i := range 2 * entries { // each entry comes twice
+		all.add(clusterResource, aclEntry{principal: "User:" + strconv.Itoa(i*7919%entries), host: "*"})
+	}
+	if len(all.of[clusterResource]) != entries || len(all.has) != entries {
+		t.Fatalf("the list has %d entries, and the index %d", len(all.of[clusterResource]), len(all.has))
+	}
+	allocations := testing.AllocsPerRun(1, func() { all.print(&command.Streams{Out: io.Discard}, func(aclEntry) bool { return true }) })
+	if allocations > 20*entries {
+		t.Errorf("printing %d entries takes %.0f allocations", entries, allocations)
 	}
 }
