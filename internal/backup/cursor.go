@@ -180,8 +180,9 @@ func (k *cursor) store(batches []byte) error {
 		batches = append(own, rest...)
 	}
 	var markers []cut.Marker
+	transactions := cut.NewTracker(c.Open)
 	for b, rest, err := record.NextStored(batches); err == nil; b, rest, err = record.NextStored(rest) {
-		open, marker, err := cut.Track(c.Open, b)
+		marker, err := transactions.Track(b)
 		if err != nil {
 			return err
 		}
@@ -192,12 +193,12 @@ func (k *cursor) store(batches []byte) error {
 		if len(rest) == 0 {
 			c.LastRecord = recordChecksum(b, b.LastOffset())
 		}
-		c.Open = open
 		c.End = b.NextOffset()
 		if marker != nil && k.isCurrent() {
 			markers = append(markers, *marker)
 		}
 	}
+	c.Open = transactions.Open()
 	for _, m := range markers {
 		if m.Offset < k.first {
 			k.r.cut.Note(m)

@@ -27,34 +27,65 @@ type Marker struct {
 	HasOwnEpoch bool
 }
 
-// Track returns the transactions that are open after a batch, and the batch's commit marker if it has one.
-// It does not modify open.
-func Track(open []archive.Transaction, batch record.Batch) ([]archive.Transaction, *Marker, error) {
+// Tracker follows the open transactions of a partition through its batches.
+type Tracker struct {
+	// begun has the transactions in the order of their first records, also those that have ended since.
+	begun []archive.Transaction
+	// indexOf has the place in begun of each producer's open transaction. It is nil until a transactional batch.
+	indexOf map[int64]int
+}
+
+// NewTracker begins with some open transactions, which it does not modify.
+func NewTracker(open []archive.Transaction) *Tracker { return &Tracker{begun: slices.Clip(open)} }
+
+// Track takes the next batch, and returns its commit marker if it has one.
+func (t *Tracker) Track(batch record.Batch) (*Marker, error) {
 	if batch.IsLegacy() || !batch.IsTransactional() || batch.Count() == 0 {
-		return open, nil, nil
+		return nil, nil
+	}
+	if t.indexOf == nil {
+		t.indexOf = make(map[int64]int, len(t.begun))
+		for i, open := range t.begun {
+			t.indexOf[open.ProducerID] = i
+		}
 	}
 	own := archive.Transaction{ProducerID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
-	i := slices.IndexFunc(open, func(t archive.Transaction) bool { return t.ProducerID == own.ProducerID })
+	i, isOpen := t.indexOf[own.ProducerID]
 	switch {
-	case !batch.IsControl() && i < 0:
-		return append(slices.Clip(open), own), nil, nil
-	case !batch.IsControl() || i < 0: // a marker without records here says nothing that another does not
-		return open, nil, nil
+	case !batch.IsControl() && !isOpen:
+		t.indexOf[own.ProducerID] = len(t.begun)
+		t.begun = append(t.begun, own)
+		return nil, nil
+	case !batch.IsControl() || !isOpen: // a marker without records here says nothing that another does not
+		return nil, nil
 	}
 	var r record.Record
 	it := batch.Iter(nil)
 	if !it.Next(&r) {
-		return open, nil, it.Err()
+		return nil, it.Err()
 	}
 	end, isMarker, err := r.EndTxn()
 	if !isMarker {
-		return open, nil, err
+		return nil, err
 	}
-	rest := slices.Concat(open[:i], open[i+1:])
+	delete(t.indexOf, own.ProducerID)
 	if !end.Commit {
-		return rest, nil, nil
+		return nil, nil
 	}
-	return rest, &Marker{open[i], r.Offset, own.Epoch > open[i].Epoch}, nil
+	return &Marker{t.begun[i], r.Offset, own.Epoch > t.begun[i].Epoch}, nil
+}
+
+// Open returns the open transactions, in the order of their first records.
+func (t *Tracker) Open() (open []archive.Transaction) {
+	if t.indexOf == nil {
+		return t.begun
+	}
+	for i, begun := range t.begun {
+		if at, isOpen := t.indexOf[begun.ProducerID]; isOpen && at == i {
+			open = append(open, begun)
+		}
+	}
+	return open
 }
 
 // Cut collects the commit markers that one checkpoint has read.

@@ -2,9 +2,12 @@ package cut
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
+	"github.com/ottla-io/ottla/internal/record"
 )
 
 func TestDecide(t *testing.T) {
@@ -35,5 +38,57 @@ func TestDecide(t *testing.T) {
 		if cut.Decide(p, c.late); fmt.Sprint(p.Commits, p.Aborts, p.Doubts) != c.want {
 			t.Errorf("%s: got %v %v %v, want %s", name, p.Commits, p.Aborts, p.Doubts, c.want)
 		}
+	}
+}
+
+func batchOf(t *testing.T, producer int64, isMarker bool) record.Batch {
+	b := record.NewBuilder(0, record.None)
+	if isMarker {
+		b.AppendEndTxn(0, producer, 0, record.EndTxn{Commit: true})
+	} else {
+		b.SetProducer(producer, 0, 0)
+		b.SetTransactional()
+		b.Append(0, nil, nil)
+	}
+	batch, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return batch
+}
+
+func TestTrackerKeepsTheOrderOfFirstRecords(t *testing.T) {
+	before := []archive.Transaction{{ProducerID: 1}, {ProducerID: 2}, {ProducerID: 9}}
+	tracker, commits := NewTracker(before[:2]), 0
+	for _, b := range []record.Batch{batchOf(t, 3, false), batchOf(t, 1, true), batchOf(t, 1, false), batchOf(t, 2, false), batchOf(t, 4, true)} {
+		if marker, _ := tracker.Track(b); marker != nil {
+			commits++
+		}
+	}
+	if want := []archive.Transaction{{ProducerID: 2}, {ProducerID: 3}, {ProducerID: 1}}; !slices.Equal(tracker.Open(), want) || commits != 1 {
+		t.Errorf("after %d commits, %v are open", commits, tracker.Open())
+	}
+	if before[0].ProducerID != 1 || before[2].ProducerID != 9 {
+		t.Errorf("the first list has become %v", before)
+	}
+}
+
+func TestTrackingCostsTheSameBesideManyOpenTransactions(t *testing.T) {
+	bytesFor := func(transactions int64) uint64 {
+		var batches []record.Batch
+		for i := range 2 * transactions {
+			batches = append(batches, batchOf(t, i%transactions, i >= transactions))
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		tracker := NewTracker(nil)
+		for _, b := range batches {
+			_, _ = tracker.Track(b)
+		}
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	if few, many := bytesFor(300), bytesFor(3000); many > 15*few {
+		t.Errorf("300 transactions take %d bytes, and 3,000 take %d", few, many)
 	}
 }
