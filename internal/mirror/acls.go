@@ -100,10 +100,11 @@ func (m *mirror) keptACLs(local aclplan.Local) (modes map[aclplan.Resource]aclpl
 // The changes rest on the copies as they were before the source was asked, so a slow round does not undo
 // a later one.
 func (m *mirror) copyACLs(tk *task.Task, l *link, metadata *source.Metadata) (isDenied bool, _ error) {
-	def, topics, pattern := m.def, m.topics, m.groupPattern
+	def, pattern := m.def, m.groupPattern
 	if !def.ACLs || def.Closed && !m.hasCopyingTopics() {
 		return true, nil
 	}
+	topics := maps.Clone(m.topics)
 	local := m.s.localACLs(def.ACLOwner)
 	modes, keepsGroups := m.keptACLs(local)
 	for _, name := range m.freshTopics(metadata) {
@@ -170,7 +171,7 @@ func (m *mirror) dropACLs(tk *task.Task) error {
 	}
 	local := m.s.localACLs(m.def.ACLOwner)
 	modes, _ := m.keptACLs(local)
-	return m.writeACLs(tk, m.def, m.topics, local.Changes(nil, modes))
+	return m.writeACLs(tk, m.def, maps.Clone(m.topics), local.Changes(nil, modes))
 }
 
 // tickACLs has the lead broker drop the copies after --acls=false.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -31,7 +32,7 @@ func isMirrorable(at *source.Topic) bool { return at != nil && !at.IsInternal }
 // newTopics returns the names of the source's topics that a mirror has to create, sorted.
 func (s *Service) newTopics(mirror string, selects func(name string) bool, metadata *source.Metadata) (names []string) {
 	for name, t := range metadata.Topics {
-		if !isMirrorable(t) || !selects(name) {
+		if m := s.mirrors[mirror]; !isMirrorable(t) || (m != nil && m.topics[name] != nil) || !selects(name) {
 			continue
 		}
 		// A topic that an operator has deleted here is copied again, also if it was promoted for a rehearsal.
@@ -215,21 +216,57 @@ func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
 	return problems
 }
 
-// applySurvey makes each change by itself, so that one that the controller refuses holds up no other. It adds
-// those to the survey's problems.
+// applySurvey makes the changes in batches. If the controller refuses a batch, each of its changes is made by itself,
+// so that a refused change holds up no other. Those are added to the survey's problems.
 func (m *mirror) applySurvey(tk *task.Task, def mirrorledger.Definition, found survey) {
-	_ = task.Parallel(tk, len(found.changes), writesAtOnce, func(tk *task.Task, i int) error {
-		change := found.changes[i]
-		switch err := m.write(tk, def, found.changes[i:i+1]); {
-		case err != nil:
-			found.problems[change.Name] = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
-		case change.ReplicationFactor != 0:
-			m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
-		default:
-			m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
+	var single []mirrorledger.TopicChange
+	for _, batch := range batchesOf(found.changes) {
+		if len(batch) == 1 || m.writeFollowed(tk, def, batch) != nil {
+			single = append(single, batch...)
+		}
+	}
+	_ = task.Parallel(tk, len(single), writesAtOnce, func(tk *task.Task, i int) error {
+		if err := m.writeFollowed(tk, def, single[i:i+1]); err != nil {
+			found.problems[single[i].Name] = fmt.Errorf("cannot follow topic %s: %w", single[i].Name, err)
 		}
 		return nil
 	})
+}
+
+// recordsPerWrite keeps a batch of changes well below the controller's default limit for one metadata batch.
+const recordsPerWrite = 5000
+
+// batchesOf splits changes by the records that they may take. Names such as a.b and a_b go into different batches,
+// because the controller compares a new name only with the topics that exist.
+func batchesOf(changes []mirrorledger.TopicChange) (batches [][]mirrorledger.TopicChange) {
+	records, names := 0, map[string]bool{}
+	for _, change := range changes {
+		const entryAndTopic = 2
+		name, own := topicname.CollisionKey(change.Name), entryAndTopic+int(change.Partitions)+len(change.Settings)+len(change.Unset)
+		if len(batches) == 0 || records+own > recordsPerWrite || names[name] {
+			batches = append(batches, nil)
+			records, names = 0, map[string]bool{}
+		}
+		records += own
+		names[name] = true
+		batches[len(batches)-1] = append(batches[len(batches)-1], change)
+	}
+	return batches
+}
+
+// writeFollowed writes changes that follow the source, all or none, and logs them.
+func (m *mirror) writeFollowed(tk *task.Task, def mirrorledger.Definition, changes []mirrorledger.TopicChange) error {
+	if err := m.write(tk, def, changes); err != nil {
+		return err
+	}
+	for _, change := range changes {
+		if change.ReplicationFactor != 0 {
+			m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
+		} else {
+			m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
+		}
+	}
+	return nil
 }
 
 // firstOf returns the first error, with the number of the others.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -36,8 +37,8 @@ type mirror struct {
 	def          mirrorledger.Definition
 	selectsTopic func(name string) bool
 	groupPattern *regexp.Regexp
-	unreadable   error // why the definition cannot be used
-	topics       map[string]*topic
+	unreadable   error             // why the definition cannot be used
+	topics       map[string]*topic // changed in place, so a procedure that waits needs a copy
 
 	link      *link // nil until it is open
 	isOpening bool
@@ -99,7 +100,7 @@ func newMirror(s *Service, name string) *mirror {
 	return &mirror{
 		s: s, name: name, logger: s.logger.With("mirror", name), retryDelay: minRetry,
 		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{}, copied: map[string]copiedOffsets{},
-		groupSettings: map[string]map[string]string{}, groupsCopied: s.Env.Monotonic(),
+		groupSettings: map[string]map[string]string{}, groupsCopied: s.Env.Monotonic(), topics: map[string]*topic{},
 	}
 }
 
@@ -115,47 +116,54 @@ func (m *mirror) setProblem(activity string, err error) {
 	}
 }
 
-// apply takes the mirror's stored state, and starts or stops what that requires.
-func (m *mirror) apply(text string, topics map[string]*topic) {
-	m.topics = topics
-	if text != m.text {
-		m.applyDefinition(text)
+// setTopic takes a topic's stored state, or nil if the mirror no longer has the topic, and starts or stops what that
+// requires.
+func (m *mirror) setTopic(name string, t *topic) {
+	from, _ := slices.BinarySearchFunc(m.partitions, name, func(p *partition, name string) int { return strings.Compare(p.name.Topic, name) })
+	to, known := from, map[int32]*partition{}
+	for ; to < len(m.partitions) && m.partitions[to].name.Topic == name; to++ {
+		known[m.partitions[to].name.Index] = m.partitions[to]
 	}
-	known := map[source.Partition]*partition{}
-	for _, p := range m.partitions {
-		known[p.name] = p
+	var led []*partition
+	if t == nil {
+		delete(m.topics, name)
+	} else {
+		m.topics[name] = t
+		led = m.ledPartitions(t, known)
 	}
-	old := m.partitions
-	m.partitions = nil
-	for _, t := range sortedValues(topics) {
-		for i, state := range t.local.Partitions {
-			if state == nil || state.Leader != m.s.Config.NodeID {
-				continue
-			}
-			replica, err := m.s.Replicas.PartitionByID(t.ID, int32(i))
-			if err != nil {
-				continue
-			}
-			name := source.Partition{Topic: t.name, Index: int32(i)}
-			p := known[name]
-			if p == nil || p.replica != replica || p.leaderEpoch != state.LeaderEpoch {
-				p = newPartition(m, name, replica, state.LeaderEpoch)
-			} else {
-				delete(known, name)
-			}
-			p.setTopic(t)
-			m.partitions = append(m.partitions, p)
-		}
-	}
-	for _, p := range old {
-		if known[p.name] == p {
+	for _, p := range m.partitions[from:to] {
+		if known[p.name.Index] == p {
 			p.isRemoved = true
 			p.detach()
 		}
 	}
-	if slices.ContainsFunc(m.partitions, (*partition).isWaiting) {
+	m.partitions = slices.Replace(m.partitions, from, to, led...)
+	if slices.ContainsFunc(led, (*partition).isWaiting) {
 		m.refreshIn(0)
 	}
+}
+
+// ledPartitions returns the partitions of a topic that this broker leads. It takes those that go on out of known.
+func (m *mirror) ledPartitions(t *topic, known map[int32]*partition) (led []*partition) {
+	for i, state := range t.local.Partitions {
+		if state == nil || state.Leader != m.s.Config.NodeID {
+			continue
+		}
+		index := int32(i)
+		replica, err := m.s.Replicas.PartitionByID(t.ID, index)
+		if err != nil {
+			continue
+		}
+		p := known[index]
+		if p == nil || p.replica != replica || p.leaderEpoch != state.LeaderEpoch {
+			p = newPartition(m, source.Partition{Topic: t.name, Index: index}, replica, state.LeaderEpoch)
+		} else {
+			delete(known, index)
+		}
+		p.setTopic(t)
+		led = append(led, p)
+	}
+	return led
 }
 
 func (m *mirror) applyDefinition(text string) {
@@ -215,7 +223,7 @@ func (m *mirror) tick() {
 	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
 		m.s.tasks.Go(m.copyGroupsPeriodically)
 	}
-	if m.def.Groups == "" || len(m.topicsIn(mirrorledger.Copying)) == 0 {
+	if m.def.Groups == "" || !m.hasTopicsIn(mirrorledger.Copying) {
 		m.groupsCopied = m.s.Env.Monotonic()
 	}
 	if m.def.Failback {
@@ -233,9 +241,11 @@ func (m *mirror) tick() {
 	}
 }
 
-func (m *mirror) hasCopyingTopics() bool {
-	for name := range m.topics {
-		if m.isCopying(name) {
+func (m *mirror) hasCopyingTopics() bool { return m.isRunning() && m.hasTopicsIn(mirrorledger.Copying) }
+
+func (m *mirror) hasTopicsIn(phase mirrorledger.Phase) bool {
+	for _, t := range m.topics {
+		if t.Phase == phase {
 			return true
 		}
 	}

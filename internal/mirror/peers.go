@@ -57,7 +57,7 @@ func (s *Service) peer(key peerKey) *rpc.Client {
 }
 
 func (s *Service) peerAddress(id int32) string {
-	return s.latest.Load().Cluster.BrokerAddress(id, s.Config.InterBrokerListener)
+	return s.unapplied.latest().Cluster.BrokerAddress(id, s.Config.InterBrokerListener)
 }
 
 func (s *Service) closePeers() {

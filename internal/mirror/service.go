@@ -14,12 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 const (
@@ -75,7 +73,7 @@ type Service struct {
 	logger *slog.Logger
 
 	lags      atomic.Pointer[[]Lag]
-	latest    atomic.Pointer[image.Image]
+	unapplied unapplied
 	isPending atomic.Bool // the queue will look at the latest image
 
 	// Only the queue uses these.
@@ -97,7 +95,7 @@ func New(o Options) *Service {
 		mirrors: map[string]*mirror{}, peers: map[peerKey]*rpc.Client{},
 	}
 	s.tasks = task.NewGroup(o.Env, s.queue)
-	s.latest.Store(image.Empty)
+	s.unapplied.img = image.Empty
 	return s
 }
 
@@ -122,70 +120,11 @@ func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
 	return values
 }
 
-func entriesOf(img *image.Image) map[string]string {
-	return img.Configs.Get(image.ResourceBroker, mirrorledger.Resource)
-}
-
 // Name implements image.Publisher.
 func (*Service) Name() string { return "Mirrors" }
 
 // OnControllerChange implements image.Publisher.
 func (*Service) OnControllerChange(raft.LeaderAndEpoch) {}
-
-// OnMetadataUpdate implements image.Publisher.
-func (s *Service) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	s.latest.Store(img)
-	if len(entriesOf(img))+len(entriesOf(d.Base())) > 0 && s.isPending.CompareAndSwap(false, true) {
-		s.queue.Post("image", func() {
-			s.isPending.Store(false)
-			s.applyLatest()
-		})
-	}
-}
-
-// applyLatest brings the mirrors in line with the latest image.
-func (s *Service) applyLatest() {
-	before, img := s.img, s.latest.Load()
-	if s.closed || img == before {
-		return
-	}
-	entries := entriesOf(img)
-	isUnchanged := img.Topics == before.Topics && (img.Configs == before.Configs || maps.Equal(entries, s.entries))
-	if s.img, s.entries = img, entries; isUnchanged {
-		return
-	}
-	topics := map[string]map[string]*topic{} // by mirror and name
-	for key, text := range entries {
-		name, isTopic := mirrorledger.TopicOf(key)
-		if !isTopic {
-			continue
-		}
-		entry, err := mirrorledger.ParseTopic(text)
-		if local := img.Topics.ByName(name); err == nil && local != nil && local.ID == entry.ID {
-			if topics[entry.Mirror] == nil {
-				topics[entry.Mirror] = map[string]*topic{}
-			}
-			topics[entry.Mirror][name] = &topic{Topic: entry, name: name, text: text, local: local}
-		}
-	}
-	for _, m := range sortedValues(s.mirrors) {
-		if entries[mirrorledger.MirrorKey(m.name)] == "" {
-			m.close()
-			delete(s.mirrors, m.name)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if name, isMirror := mirrorledger.MirrorOf(key); isMirror {
-			if s.mirrors[name] == nil {
-				s.mirrors[name] = newMirror(s, name)
-			}
-			s.mirrors[name].apply(entries[key], topics[name])
-		}
-	}
-	if s.ticker == nil {
-		s.tick()
-	}
-}
 
 func (s *Service) tick() {
 	if s.ticker = nil; s.closed {
@@ -229,28 +168,3 @@ func (s *Service) isLead() bool {
 }
 
 func (s *Service) nowMs() int64 { return s.Env.Now().UnixMilli() }
-
-// Guard returns the publisher that closes mirror topics to writes. It must precede the broker's.
-func (s *Service) Guard() image.Publisher { return guard{s.Replicas} }
-
-type guard struct{ replicas *replica.Manager }
-
-func (guard) Name() string { return "MirrorGuard" }
-
-func (guard) OnControllerChange(raft.LeaderAndEpoch) {}
-
-func (g guard) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	if !slices.Contains(d.Configs(), image.ConfigResource{Type: image.ResourceBroker, Name: mirrorledger.Resource}) {
-		return
-	}
-	topics := map[uuid.UUID]replica.MirrorTopic{}
-	for key, text := range entriesOf(img) {
-		name, isTopic := mirrorledger.TopicOf(key)
-		if local := img.Topics.ByName(name); isTopic && local != nil {
-			if entry, err := mirrorledger.ParseTopic(text); err != nil || entry.ID == local.ID {
-				topics[local.ID] = forReplicas(entry)
-			}
-		}
-	}
-	g.replicas.SetMirrorTopics(topics)
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica/isr"
 	"github.com/ottla-io/ottla/internal/replica/logcopy"
+	"github.com/ottla-io/ottla/internal/structures/tree"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -27,18 +28,28 @@ type MirrorTopic struct {
 
 // mirroring is the state of mirrors on one broker.
 type mirroring struct {
-	topics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
+	topics atomic.Pointer[tree.Map[uuid.UUID, MirrorTopic]] // nil until there is a mirror; copied on write
 }
 
-// SetMirrorTopics replaces the mirror topics. The caller must not modify the map afterwards, and must
-// call it before Apply sees a new mirror topic.
-func (m *Manager) SetMirrorTopics(topics map[uuid.UUID]MirrorTopic) {
-	m.mirroring.topics.Store(&topics)
+// SetMirrorTopics adds, changes and removes mirror topics at once, and keeps the others. One goroutine calls it,
+// before Apply sees a new mirror topic.
+func (m *Manager) SetMirrorTopics(topics map[uuid.UUID]MirrorTopic, removed ...uuid.UUID) {
+	next := tree.New[uuid.UUID, MirrorTopic](uuid.UUID.Compare)
+	if current := m.mirroring.topics.Load(); current != nil {
+		next = current.Copy()
+	}
+	for _, id := range removed {
+		tree.Delete(next, id)
+	}
+	for id, t := range topics {
+		tree.Set(next, id, t)
+	}
+	m.mirroring.topics.Store(next)
 }
 
 func (p *Partition) mirrorTopic() (t MirrorTopic, exists bool) {
 	if topics := p.m.mirroring.topics.Load(); topics != nil {
-		t, exists = (*topics)[p.ID]
+		t, exists = topics.Get(p.ID)
 	}
 	return t, exists
 }
