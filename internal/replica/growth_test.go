@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // bytesToReconfigure returns what it allocates to reload the settings of the topic t.
@@ -53,5 +54,24 @@ func TestReconfiguringATopicVisitsNoOtherLog(t *testing.T) {
 	w.createThrottled("other", 2, 1000)
 	if beside := w.bytesToReconfigure(); beside > 2*alone {
 		t.Errorf("the topic takes %d bytes alone, and %d beside 1,000 other logs", alone, beside)
+	}
+}
+
+func TestAddingOrRemovingAReplicaCopiesNoOther(t *testing.T) {
+	w := newWorld(t)
+	w.createThrottled("t", 1, 3)
+	firstSlot := &w.topic("t").slots[0]
+	for _, replicas := range [][]int32{{2}, {1}} {
+		r := partitionRecord(1, replicas...)
+		r.PartitionId = 1
+		w.replay(r)
+		hosted := w.topic("t")
+		if isHere := replicas[0] == 1; &hosted.slots[0] != firstSlot || (hosted.partition(1) != nil) != isHere || hosted.filledSlots != len(w.All()) {
+			t.Errorf("with the replicas %v, the topic is a copy or wrong: %d of %d replicas", replicas, hosted.filledSlots, len(w.All()))
+		}
+	}
+	w.replay(&metadata.RemoveTopicRecord{TopicId: uuid.UUID{1, 1}})
+	if w.topic("t") != nil {
+		t.Error("the deleted topic is still known")
 	}
 }

@@ -176,7 +176,7 @@ type Manager struct {
 	movesMu sync.Mutex
 
 	// mu guards the three fields below, and is held only for a lookup or an assignment. The maps change only
-	// under applyMu, and their values are immutable.
+	// under applyMu.
 	mu     striped.RWMutex
 	byName map[string]*topic
 	byID   map[uuid.UUID]*topic
@@ -191,9 +191,11 @@ type Manager struct {
 
 // topic holds this broker's replicas of one topic.
 type topic struct {
-	name       string
-	id         uuid.UUID
-	partitions []*Partition // by partition index, nil where there is no local replica; copied on write
+	name string
+	id   uuid.UUID
+	// slots is indexed by partition, and has nil where there is no local replica. Its length is fixed.
+	slots       []atomic.Pointer[Partition]
+	filledSlots int // applyMu guards it
 }
 
 // NewManager returns a Manager without replicas. Apply adds them.
@@ -272,10 +274,19 @@ func (m *Manager) topic(name string) *topic {
 }
 
 func (t *topic) partition(index int32) *Partition {
-	if t == nil || index < 0 || int(index) >= len(t.partitions) {
+	if t == nil || index < 0 || int(index) >= len(t.slots) {
 		return nil
 	}
-	return t.partitions[index]
+	return t.slots[index].Load()
+}
+
+// replicas iterates over the topic's local replicas by their index.
+func (t *topic) replicas(yield func(*Partition) bool) {
+	for i := range t.slots {
+		if p := t.slots[i].Load(); p != nil && !yield(p) {
+			return
+		}
+	}
 }
 
 // notHostedError returns the error for a partition without a local replica.

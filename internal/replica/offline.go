@@ -39,7 +39,7 @@ func (m *Manager) Offline(partitions, futures []TopicPartition) {
 func (m *Manager) offlineTiered(partitions []*Partition) {
 	var names []TopicPartition
 	for _, p := range partitions {
-		if p != nil && p.Log() != nil {
+		if p.Log() != nil {
 			names = append(names, p.Name())
 			m.endMove(p)
 			p.goOffline()

@@ -50,8 +50,8 @@ func (t *TopicTraffic) of(index int32) *PartitionTraffic {
 // it takes that of an existing partition if there is one.
 func (m *Manager) trafficOf(name string, index int32) *PartitionTraffic {
 	if t := m.topic(name); t != nil {
-		for _, p := range slices.Backward(t.partitions) {
-			if p != nil {
+		for i := len(t.slots) - 1; i >= 0; i-- {
+			if p := t.slots[i].Load(); p != nil {
 				return p.traffic.topic.of(index)
 			}
 		}
@@ -126,10 +126,8 @@ func (m *Manager) Each(visit func(*Partition)) {
 	stripe.RUnlock()
 	slices.SortFunc(topics, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
 	for _, t := range topics {
-		for _, p := range t.partitions {
-			if p != nil {
-				visit(p)
-			}
+		for p := range t.replicas {
+			visit(p)
 		}
 	}
 }
