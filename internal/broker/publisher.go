@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/image"
@@ -19,6 +20,8 @@ type publisher struct {
 	onFirstImage func()
 	initialized  bool
 	replaced     bool // another incarnation has taken over the broker id
+	// logDefaults are the node's settings that the logs have; see config.Layers.OfLogs.
+	logDefaults map[string]string
 }
 
 // Name implements image.Publisher.
@@ -51,9 +54,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	b.applied.Store(img)
 	b.coordinators.OnMetadataUpdate(d, img)
 	b.autoCreator.OnMetadataUpdate(img)
-	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
-		b.replicaPublisher.ConfigsChanged(topics, img)
-	}
+	p.reconfigure(d, img)
 	b.heldResponses.onApplied(img.Provenance.Offset + 1)
 	if p.initialized {
 		for _, name := range d.Features() {
@@ -66,27 +67,39 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	}
 }
 
-// topicsToReconfigure returns the existing topics whose effective configs may have changed. A
-// change to this broker's configs or to the cluster defaults affects all topics.
-func topicsToReconfigure(d *image.Delta, img *image.Image, broker int32) (topics []string, all bool) {
+// reconfigure applies changed settings to the replicas. A setting of this broker, or of all brokers, concerns every
+// topic only if logs take a default from it.
+func (p *publisher) reconfigure(d *image.Delta, img *image.Image) {
+	topics, concernsNode := changedSettings(d, img, p.b.id)
+	if concernsNode || !p.initialized {
+		before := p.logDefaults
+		p.logDefaults = img.Configs.Layers(p.b.cfg).OfLogs()
+		if concernsNode && !maps.Equal(before, p.logDefaults) {
+			topics = nil
+			for t := range img.Topics.All() {
+				topics = append(topics, t.Name)
+			}
+		}
+	}
+	if concernsNode || len(topics) > 0 {
+		p.b.replicaPublisher.ConfigsChanged(topics, img)
+	}
+}
+
+// changedSettings returns the existing topics whose own settings have changed, and whether those of a broker or the
+// cluster's defaults have.
+func changedSettings(d *image.Delta, img *image.Image, broker int32) (topics []string, concernsNode bool) {
 	for _, r := range d.Configs() {
 		switch r.Type {
 		case image.ResourceTopic:
 			topics = append(topics, r.Name)
 		case image.ResourceBroker:
-			all = all || r.Name == "" || r.Name == fmt.Sprint(broker)
+			concernsNode = concernsNode || r.Name == "" || r.Name == fmt.Sprint(broker)
 		}
-	}
-	if all {
-		topics = nil
-		for t := range img.Topics.All() {
-			topics = append(topics, t.Name)
-		}
-		return topics, true
 	}
 	// Keep only the topics that exist both before and after this change.
 	return slices.DeleteFunc(topics, func(name string) bool {
 		t := img.Topics.ByName(name)
 		return t == nil || d.Base().Topics.ByID(t.ID) == nil
-	}), false
+	}), concernsNode
 }

@@ -35,6 +35,18 @@ var loadSynonyms = sync.OnceValue(func() map[string][]Synonym {
 // TopicSynonyms lists the node settings behind a topic setting, strongest first.
 func TopicSynonyms(topicKey string) []Synonym { return loadSynonyms()[topicKey] }
 
+// OfLogs returns all that a topic's logs take from the node: the defaults of the topic settings, and the expiry of
+// producers. A change of any other node setting leaves the logs as they are.
+func (l Layers) OfLogs() map[string]string {
+	const producerExpiry = "producer.id.expiration.ms"
+	values := map[string]string{}
+	values[producerExpiry], _ = l.Lookup(producerExpiry)
+	for key := range loadSynonyms() {
+		values[key] = Topic{Layers: l}.String(key)
+	}
+	return values
+}
+
 // Topic is the effective configuration of one topic: its own settings over the node's.
 type Topic struct {
 	Layers Layers

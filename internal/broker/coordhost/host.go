@@ -124,7 +124,9 @@ func (h *Host) OnMetadataUpdate(d *image.Delta, img *image.Image) {
 	if len(d.Topics().Deleted()) > 0 || slices.ContainsFunc(d.Topics().Changed(), createdOrResized) {
 		h.topicsVersion.Store(img.Provenance.Offset)
 	}
-	h.sharePartitions.OnLeadersChanged()
+	if endsLeaderEpoch(d.Topics().LocalChanges(h.id), h.id) {
+		h.sharePartitions.OnLeadersChanged()
+	}
 	h.publishElections(d, img, share.StateTopic, h.shareCoordinator)
 	h.publishElections(d, img, txn.StateTopic, h.transactions)
 	if h.groups == nil {
@@ -138,6 +140,12 @@ func (h *Host) OnMetadataUpdate(d *image.Delta, img *image.Image) {
 	if len(deleted) > 0 {
 		h.groups.OnTopicsDeleted(deleted)
 	}
+}
+
+// endsLeaderEpoch reports whether a broker loses a replica, or has a partition that it led in an earlier epoch.
+func endsLeaderEpoch(changes image.LocalChanges, broker int32) bool {
+	ledBefore := func(l image.LocalPartition) bool { return l.Old != nil && l.Old.Leader == broker && l.Elected() }
+	return len(changes.Deletes) > 0 || slices.ContainsFunc(changes.Leaders, ledBefore) || slices.ContainsFunc(changes.Followers, ledBefore)
 }
 
 // electable is a coordinator that follows the leadership of its topic's partitions.
