@@ -53,6 +53,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path"
 	"slices"
 	"strings"
@@ -109,12 +110,29 @@ func main() {
 		printNames()
 		return
 	}
+	if !lab.IsInside() {
+		exitOn(downloadModules())
+	}
 	lab.Enter()
 	_ = os.Unsetenv("KAFKA_LIBS") // a node would take it for a setting
-	if err := run(); err != nil {
+	exitOn(run())
+}
+
+func exitOn(err error) {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "grid:", err)
 		os.Exit(1)
 	}
+}
+
+// downloadModules fetches what the builds of Ottla and of the clients need, because the namespaces have no network.
+func downloadModules() error {
+	for _, module := range []string{".", "test/interop/clients"} {
+		if output, err := exec.Command("go", "-C", module, "mod", "download").CombinedOutput(); err != nil {
+			return fmt.Errorf("download the modules of %s: %w (run this in the root of the checkout)\n%s", module, err, output)
+		}
+	}
+	return nil
 }
 
 func run() error {

@@ -11,9 +11,12 @@ import (
 // inside marks the program that runs in namespaces of its own.
 const inside = "OTTLA_LAB"
 
+// IsInside reports whether this process is the one in the namespaces. It is false before Enter has started that process.
+func IsInside() bool { return os.Getenv(inside) != "" }
+
 // Enter is for a TestMain that has more to do: what follows it happens in namespaces of its own.
 func Enter() {
-	if os.Getenv(inside) == "" {
+	if !IsInside() {
 		os.Exit(again())
 	}
 	if err := settle(); err != nil {

@@ -15,5 +15,8 @@ func Enter() {
 	os.Exit(0)
 }
 
+// IsInside is false without Linux.
+func IsInside() bool { return false }
+
 // Disk needs Linux.
 func Disk(string, int) (remove func() error, err error) { return nil, errors.ErrUnsupported }
