@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -67,6 +68,9 @@ func (c *Controller) mirrorRecords(change *mirrorledger.Change) ([]metadata.Vers
 	if err != nil {
 		return nil, err
 	}
+	if err := checkCollisions(change); err != nil {
+		return nil, err
+	}
 	for _, t := range change.Topics {
 		more, err := c.mirrorTopicRecords(t)
 		if err != nil {
@@ -87,6 +91,23 @@ func (c *Controller) mirrorRecords(change *mirrorledger.Change) ([]metadata.Vers
 	}
 	acls, err := c.mirrorACLRecords(change)
 	return append(records, acls...), err
+}
+
+// checkCollisions refuses a write that creates both a.b and a_b, since each creation looks only at the topics that exist.
+// The broker then writes them one by one, so a trial of all topics need not fail for it.
+func checkCollisions(change *mirrorledger.Change) error {
+	created := map[string]string{}
+	for _, t := range change.Topics {
+		if t.ReplicationFactor == 0 || change.ValidateOnly {
+			continue
+		}
+		key := topicname.CollisionKey(t.Name)
+		if other, isTaken := created[key]; isTaken {
+			return operation.Rejectf(kerr.InvalidTopicException, "topics %s and %s would share their metric names; leave one out", other, t.Name)
+		}
+		created[key] = t.Name
+	}
+	return nil
 }
 
 func mirrorAlterations(set map[string]string, unset []string) (all []configs.Alteration) {

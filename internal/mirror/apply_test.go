@@ -53,11 +53,10 @@ func TestNewTopicsAreWrittenInBatches(t *testing.T) {
 	for i := range 1100 {
 		many = append(many, mirrorledger.TopicChange{Name: fmt.Sprint("t", i), Partitions: 8})
 	}
-	small, wide := mirrorledger.TopicChange{Name: "a.b"}, mirrorledger.TopicChange{Name: "wide", Partitions: 9000}
+	small, wide := mirrorledger.TopicChange{Name: "small"}, mirrorledger.TopicChange{Name: "wide", Partitions: 9000}
 	for want, got := range map[string][]int{
 		"[500 500 100]": sizes(many...),
 		"[1 1 2]":       sizes(small, wide, many[0], many[1]),
-		"[1 1]":         sizes(small, mirrorledger.TopicChange{Name: "a_b"}),
 	} {
 		if fmt.Sprint(got) != want {
 			t.Errorf("the batches have %v changes, want %s", got, want)

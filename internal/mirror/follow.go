@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/controller/topicname"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
@@ -236,19 +235,17 @@ func (m *mirror) applySurvey(tk *task.Task, def mirrorledger.Definition, found s
 // recordsPerWrite keeps a batch of changes well below the controller's default limit for one metadata batch.
 const recordsPerWrite = 5000
 
-// batchesOf splits changes by the records that they may take. Names such as a.b and a_b go into different batches,
-// because the controller compares a new name only with the topics that exist.
+// batchesOf splits changes by the records that they may take.
 func batchesOf(changes []mirrorledger.TopicChange) (batches [][]mirrorledger.TopicChange) {
-	records, names := 0, map[string]bool{}
+	records := 0
 	for _, change := range changes {
 		const entryAndTopic = 2
-		name, own := topicname.CollisionKey(change.Name), entryAndTopic+int(change.Partitions)+len(change.Settings)+len(change.Unset)
-		if len(batches) == 0 || records+own > recordsPerWrite || names[name] {
+		own := entryAndTopic + int(change.Partitions) + len(change.Settings) + len(change.Unset)
+		if len(batches) == 0 || records+own > recordsPerWrite {
 			batches = append(batches, nil)
-			records, names = 0, map[string]bool{}
+			records = 0
 		}
 		records += own
-		names[name] = true
 		batches[len(batches)-1] = append(batches[len(batches)-1], change)
 	}
 	return batches
