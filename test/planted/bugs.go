@@ -15,7 +15,8 @@ import (
 type bug struct {
 	list, name string
 	edits      []edit
-	checks     []check // tried in turn
+	checks     []check // tried in turn, until one finds it
+	also       []check // each must find it too
 	firstSeed  int     // on which the cluster simulation has found it before, or 0
 }
 
@@ -92,6 +93,7 @@ func (p *parser) parse(line string) error {
 
 func (b *bug) parse(line string) (err error) {
 	last := len(b.edits) - 1
+	words := strings.Fields(line)
 	switch {
 	case line[0] == '-' && last >= 0:
 		b.edits[last].old = append(b.edits[last].old, line[1:])
@@ -99,10 +101,12 @@ func (b *bug) parse(line string) (err error) {
 		b.edits[last].new = append(b.edits[last].new, line[1:])
 	case strings.HasPrefix(line, "seed "):
 		b.firstSeed, err = strconv.Atoi(strings.TrimPrefix(line, "seed "))
+	case strings.HasPrefix(line, "also ") && len(words) >= 2:
+		b.also = append(b.also, check{pkg: b.checks[0].pkg, test: words[1], flags: words[2:]})
 	case strings.HasSuffix(line, ".go"):
 		b.edits = append(b.edits, edit{file: line})
 	default:
-		return fmt.Errorf("expected a seed, or a file and then its - and + lines, instead of %q", line)
+		return fmt.Errorf("expected a seed, a further test, or a file and then its - and + lines, instead of %q", line)
 	}
 	return err
 }

@@ -23,6 +23,7 @@ const (
 type result struct {
 	verdict        verdict
 	detail, output string
+	seed           int // the first of the run that found the bug, or 0 if its check has no seeds
 }
 
 // hunter runs the checks. It does each build, and each run without a bug, only once.
@@ -42,11 +43,29 @@ func (h *hunter) once(key string, fn func() (string, error)) (string, error) {
 const seedsPerRun = 5
 
 func (h *hunter) hunt(b *bug) result {
+	r := h.huntWith(b, b.checks)
+	if r.verdict != found {
+		return r
+	}
+	for _, c := range b.also {
+		further := h.huntWith(b, []check{c})
+		if further.verdict != found {
+			further.detail = fmt.Sprintf("with %s: %s", c.test, further.detail)
+			return further
+		}
+		r.detail += "\n\t" + further.detail
+		r.output += further.output
+	}
+	return r
+}
+
+// huntWith tries checks in turn, until one finds the bug.
+func (h *hunter) huntWith(b *bug, checks []check) result {
 	weakest := result{verdict: survived, detail: "every test passes"}
-	for _, c := range b.checks {
+	for _, c := range checks {
 		binary, err := h.binaryWith(b, c.pkg)
 		if err != nil {
-			return result{invalid, "it does not build", fmt.Sprintln(err)}
+			return result{verdict: invalid, detail: "it does not build", output: fmt.Sprintln(err)}
 		}
 		for i, seed := range b.seeds(c) {
 			if i > 0 && h.isLate() {
@@ -57,12 +76,12 @@ func (h *hunter) hunt(b *bug) result {
 				continue
 			}
 			if output, err := h.runWithout(b, c, seed); err != nil {
-				return result{invalid, c.pkg + " fails without the bug", fmt.Sprintln(output, err)}
+				return result{verdict: invalid, detail: c.pkg + " fails without the bug", output: fmt.Sprintln(output, err)}
 			}
 			if harm := namedHarm(output); harm != "" {
-				return result{found, fmt.Sprintf("%s %.300s", c.pkg, harm), output}
+				return result{found, fmt.Sprintf("%s %.300s", c.pkg, harm), output, seed}
 			}
-			weakest = result{unnamed, c.pkg + " " + failedTest(output), output}
+			weakest = result{verdict: unnamed, detail: c.pkg + " " + failedTest(output), output: output}
 		}
 	}
 	return weakest

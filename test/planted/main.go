@@ -3,6 +3,7 @@
 //
 //	go run ./test/planted                    every bug in test/planted/testdata
 //	go run ./test/planted -run quorum/ -v    those whose FILE/NAME matches, with the failing test's output
+//	go run ./test/planted -rewrite           and note in the lists on which seed each bug was found
 //	go run ./test/planted a.diff b.diff      new bugs of the quorum or of replication, as git diff prints them
 //
 // .ci/search and developers call it, in the repository's root. It never counts a compile error, a timeout, a runtime
@@ -26,8 +27,11 @@ var (
 	order     = flag.Uint64("order", 0, "shuffle the bugs by this seed")
 	timeLimit = flag.Duration("for", 0, "leave the bugs undecided that are not found after this time; 0 decides all")
 	maxSeeds  = flag.Int("seeds", 1500, "how many seeds of the cluster simulation a bug may survive")
+	rewrite   = flag.Bool("rewrite", false, "note in the lists on which seed each bug was found, so that the next run tries it first")
 	verbose   = flag.Bool("v", false, "print the output of the test that finds a bug")
 )
+
+const listDir = "test/planted/testdata"
 
 func main() {
 	flag.Parse()
@@ -73,7 +77,7 @@ func selectBugs(dir string) (bugs []*bug, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if bugs, err = readLists("test/planted/testdata"); err != nil {
+	if bugs, err = readLists(listDir); err != nil {
 		return nil, fmt.Errorf("%w; run this in the repository's root", err)
 	}
 	bugs = slices.DeleteFunc(bugs, func(b *bug) bool { return !pattern.MatchString(b.String()) })
@@ -99,11 +103,14 @@ func (h *hunter) huntAll() map[verdict]int {
 		}
 		running.Go(func() {
 			defer func() { <-lanes }()
+			began := time.Now()
 			r := h.hunt(b)
+			took := time.Since(began).Round(time.Second)
 			mu.Lock()
 			defer mu.Unlock()
 			counts[r.verdict]++
-			fmt.Printf("%s: %s\n\t%s\n", r.verdict, b, r.detail)
+			fmt.Printf("%s: %s (%v)\n\t%s\n", r.verdict, b, took, r.detail)
+			reportSeed(b, r.seed)
 			if *verbose || r.verdict == invalid {
 				fmt.Print(r.output)
 			}

@@ -44,3 +44,14 @@ func TestOnlyANamedHarmCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestASeedIsNotedForOneBug(t *testing.T) {
+	const others = "\nbug b\n\tseed 7\n\tb.go\n"
+	for seed, want := range map[int]string{1: "bug a\n\ta.go\n", 96: "bug a\n\tseed 96\n\ta.go\n"} {
+		for _, before := range []string{"bug a\n\ta.go\n", "bug a\n\ta.go\n\tseed 11\n"} {
+			if got := withSeed(before+others, "a", seed); got != want+others {
+				t.Errorf("with seed %d, %q becomes %q", seed, before+others, got)
+			}
+		}
+	}
+}
