@@ -35,6 +35,7 @@ type machine struct {
 	calls     [1 + maxExploredNodes]*call // the latest request to each node
 	deferred  *call                       // its response is late
 	delivered epochList                   // what the listener has got
+	clock     time.Duration               // only a scene moves it
 }
 
 const (
@@ -355,7 +356,7 @@ var discardingLogger = slog.New(slog.DiscardHandler)
 func (m *machine) Post(_ string, fn func())  { m.posted = append(m.posted, fn) }
 func (m *machine) NewQueue(string) env.Queue { return m }
 func (m *machine) Now() time.Time            { return time.Unix(1e9, 0) }
-func (m *machine) Monotonic() time.Duration  { return 0 }
+func (m *machine) Monotonic() time.Duration  { return m.clock }
 func (m *machine) Logger() *slog.Logger      { return discardingLogger }
 func (m *machine) FS() env.FS                { return m.disk }
 func (m *machine) Rand() env.Rand            { return zeroRand{} }
