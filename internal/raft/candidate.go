@@ -65,6 +65,7 @@ func (q *Quorum) transitionToCandidate() {
 // leader at once.
 func (q *Quorum) enterCandidate(e quorumstate.Election) {
 	s := &candidateState{q.newEpochElection()}
+	q.votesSinceLeader++
 	q.transition(s, e, nil, writeQuorumState)
 	if q.stopped {
 		return

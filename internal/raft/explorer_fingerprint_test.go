@@ -32,6 +32,7 @@ var excludedFields = map[string]string{
 	"Quorum.env": isConstant, "Quorum.logger": isConstant, "Quorum.queue": isConstant, "Quorum.net": isConstant,
 	"Quorum.cfg": isInMachine, "Quorum.raftLog": isInMachine, "Quorum.highWatermarkFile": isInMachine,
 	"Quorum.generation": isInMachine, "Quorum.timers": isInMachine,
+	"Quorum.votesSinceLeader": isTiming, "unattachedState.standsByUntil": isTiming,
 	"Quorum.retentionTimer": isTiming, "Quorum.bootstrapCursor": isRouting, "Quorum.fetchesInFlight": isRouting,
 	"Quorum.currentEvent": isScratch, "Quorum.diagnostics": isReport, "Quorum.loggedLeader": isReport,
 	"Quorum.steps": isReport, "Quorum.view": isReport, "Quorum.highWatermarkAtJoin": isReport,

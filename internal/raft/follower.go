@@ -290,6 +290,7 @@ func (q *Quorum) resetFetchTimeout(f *followerState) {
 	q.logFollowing()
 	f.failures, f.discovery.failures = 0, 0
 	f.hasFetched = true
+	q.votesSinceLeader = 0
 	f.conn = leaderConnection{}
 	q.diagnostics = diagnostics{}
 	if !f.leaderResigned {

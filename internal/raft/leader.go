@@ -191,6 +191,7 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 	}
 	if !l.epochCommitted {
 		l.epochCommitted = true
+		q.votesSinceLeader = 0
 		q.logger.Debug("Committed first record of the epoch", "epoch", q.election.Epoch, "highWatermark", hw)
 	}
 	now := q.env.Now()

@@ -35,6 +35,10 @@ type Quorum struct {
 	election        quorumstate.Election
 	leaderEndpoints []Endpoint // the endpoints of election.LeaderID, if known
 	state           state
+	// votesSinceLeader counts the epochs in which this process has voted, also for itself, since it
+	// last fetched from a leader or committed as one. The distance between the epoch and the log's
+	// last epoch would also count a lagging log, a restart and a peer's jump to a high epoch.
+	votesSinceLeader int
 	// generation counts transitions. Timers and requests carry the generation that started them, so
 	// that their results are recognized as stale in a later state.
 	generation uint64

@@ -62,14 +62,19 @@ func (q *Quorum) leaveState() {
 	}
 }
 
+// maxDoublings limits the random part of an election timeout to eight times the setting.
+const maxDoublings = 3
+
 // randomElectionTimeout returns between one and two election timeouts, which makes split votes
-// rare.
+// rare. On a slow disk, candidates collide within that range again and again, so the random part
+// doubles with each election that has brought no working leader.
 func (q *Quorum) randomElectionTimeout() time.Duration {
 	ms := int(q.cfg.ElectionTimeout / time.Millisecond)
 	if ms <= 0 {
 		return 0
 	}
-	return duration.Millis(ms + q.env.Rand().IntN(ms))
+	randomRangeMs := ms << min(q.votesSinceLeader, maxDoublings)
+	return duration.Millis(ms + q.env.Rand().IntN(randomRangeMs))
 }
 
 // electionTimer is an election timeout. A new one starts once the node has entered its state, and a

@@ -1,12 +1,19 @@
 package raft
 
-import "github.com/ottla-io/ottla/internal/raft/quorumstate"
+import (
+	"time"
+
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+)
 
 // unattachedState is Kafka's UnattachedState: the node knows the epoch but follows no leader. It
 // looks for one among the bootstrap servers, and a voter starts a pre-vote when its election
 // timeout expires. It may have voted in this epoch.
 type unattachedState struct {
 	timer electionTimer
+	// Before standsByUntil, on the monotonic clock, the node grants a pre-vote only to the candidate
+	// that it has voted for.
+	standsByUntil time.Duration
 	discovery
 }
 
@@ -22,9 +29,28 @@ func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 	q.enterUnattached(e, q.unattachedTimer())
 }
 
-// unattachedTimer returns the timer with which a node becomes unattached. A running one is kept.
-// Otherwise a candidate that cannot win could postpone this node's own election forever, by raising
-// the epoch again and again.
+// awaitCandidate stores the vote in e, and gives the candidate a whole election timeout to win.
+//
+// If an earlier election has failed, the node also stands by the candidate for that time. The
+// candidate may be storing its victory on a slow disk, and a rival's next epoch would undo that.
+// In a first election the node does not, so a candidate that has died delays nobody.
+func (q *Quorum) awaitCandidate(e quorumstate.Election) {
+	q.enterUnattached(e, q.newElectionTimer())
+	if s, ok := q.state.(*unattachedState); ok && q.votesSinceLeader > 0 {
+		s.standsByUntil = s.timer.deadline
+	}
+	q.votesSinceLeader++
+}
+
+// standsByAnother reports whether this node still waits for another candidate than k to win.
+func (q *Quorum) standsByAnother(k ReplicaKey) bool {
+	s, ok := q.state.(*unattachedState)
+	return ok && q.env.Monotonic() < s.standsByUntil && !q.election.VotedFor(k)
+}
+
+// unattachedTimer returns the timer with which a node becomes unattached without casting a vote. A
+// running one is kept. Otherwise a candidate that cannot win could postpone this node's own
+// election forever, by raising the epoch again and again.
 func (q *Quorum) unattachedTimer() electionTimer {
 	t := q.newElectionTimer()
 	switch s := q.state.(type) {

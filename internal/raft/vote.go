@@ -107,6 +107,8 @@ func (q *Quorum) adoptEpoch(epoch int32, candidate ReplicaKey, grantsVote bool) 
 	e := quorumstate.Election{Epoch: epoch, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
 	if grantsVote {
 		e.Voted = candidate
+		q.awaitCandidate(e)
+		return
 	}
 	q.enterUnattached(e, q.unattachedTimer())
 }
@@ -119,7 +121,7 @@ func (q *Quorum) canGrant(k ReplicaKey, upToDate, preVote bool) bool {
 	case *unattachedState, *prospectiveState:
 		switch {
 		case preVote:
-			return upToDate
+			return upToDate && !q.standsByAnother(k)
 		case q.election.HasVoted():
 			return q.election.VotedFor(k)
 		}
@@ -144,12 +146,13 @@ func (q *Quorum) addVote(k ReplicaKey) {
 	e.Voted = k
 	switch s := q.state.(type) {
 	case *unattachedState:
-		q.enterUnattached(e, s.timer)
+		q.awaitCandidate(e)
 	case *prospectiveState:
 		// The node has voted for another candidate in this epoch. Its own pre-vote is about the
 		// next epoch, so it continues with the same tally.
 		next := &prospectiveState{epochElection: s.epochElection}
 		next.inFlight = map[int32]bool{}
+		q.votesSinceLeader++
 		q.transition(next, e, q.leaderEndpoints, writeQuorumState)
 		q.armElectionTimeout(&next.timer)
 		q.sendVotes(&next.epochElection, asPreVote)
