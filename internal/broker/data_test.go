@@ -61,7 +61,7 @@ func TestFetchWaitsForRecords(t *testing.T) {
 	}
 	n.world.RunFor(time.Second)
 	quiet.check(t, "error 0 session false", nothingThere)
-	if d := (quiet.at - begin).Round(time.Millisecond); d != 500*time.Millisecond {
+	if d := (quiet.at - begin).Round(time.Millisecond); d < 500*time.Millisecond || d > 505*time.Millisecond { // with the jitter
 		t.Errorf("answered after %s", d)
 	}
 	all := make([]*late, 1000)
@@ -90,7 +90,7 @@ func TestOnlyReadErrorsEndAFetchWait(t *testing.T) {
 	n.send(longPoll(1000, fetchPart{topic: "t", offset: 1}), 12).check(t, "error 0 session false",
 		"t-0 error 1 high -1 stable -1 start -1 aborted null preferred -1 leader {-1 -1} diverging {-1 -1} records")
 	n.send(longPoll(1000), 12).check(t, "error 0 session false")
-	n.world.RunFor(time.Second)
+	n.world.RunFor(1005 * time.Millisecond) // with the jitter
 	waits.check(t, "error 0 session false", "nowhere-0 error 3 high -1 stable -1 start -1 aborted [] preferred -1 leader {-1 -1} diverging {-1 -1} records", nothingThere)
 }
 

@@ -115,7 +115,7 @@ func TestLeaderChangeCompletesWaitingRequests(t *testing.T) {
 	w.replay(change(1, 2))
 	produce.check(t, kerr.NotLeaderOrFollower, 1) // in the log, and may be lost
 	fenced.check(t, 0, kerr.FencedLeaderEpoch, -1, 0)
-	w.sim.RunFor(time.Second)
+	w.sim.RunFor(time.Second + maxWaitJitter)
 	consumer.check(t, 0, nil, 1, 0)
 	if w.Waiting() != 0 {
 		t.Errorf("%d wait", w.Waiting())
@@ -194,7 +194,7 @@ func TestFetchWaits(t *testing.T) {
 	w.sim.RunFor(time.Second)
 	late.check(t, 0, nil, 0, 0)
 	late.check(t, 1, nil, 0, 0)
-	if d := late.at.Round(time.Millisecond); d != 500*time.Millisecond {
+	if d := late.at.Round(time.Millisecond); d < 500*time.Millisecond || d > 500*time.Millisecond+maxWaitJitter {
 		t.Errorf("answered at %s", late.at)
 	}
 

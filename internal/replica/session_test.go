@@ -75,7 +75,7 @@ func TestSession(t *testing.T) {
 	quiet := w.session(id, 3, 700*time.Millisecond, nil)
 	w.sim.RunFor(time.Second)
 	quiet.check(t, id, nil)
-	if d := (quiet.at - begin).Round(time.Millisecond); d != 700*time.Millisecond {
+	if d := (quiet.at - begin).Round(time.Millisecond); d < 700*time.Millisecond || d > 700*time.Millisecond+maxWaitJitter {
 		t.Errorf("answered after %s", d)
 	}
 	if s := w.session(id, 9, 0, nil); !errors.Is(s.err, kerr.InvalidFetchSessionEpoch) {
