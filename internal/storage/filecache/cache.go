@@ -17,13 +17,15 @@ const maxOpenFiles = 65536
 
 // Cache holds the open files of logs, and opens them on demand. Above its limit it closes files
 // that have not been used recently, which it finds with the clock algorithm. A file that is pinned,
-// which means in use, stays open even above the limit.
+// which means in use, stays open even above the limit. The hand takes such a file out of the ring, or parks it, so
+// that one Fetch which pins thousands of files does not pass them all again for each file that it opens.
 type Cache struct {
 	fsys  env.FS
 	limit int
 
 	mu        sync.Mutex
-	ring      []*Handle   // the open files
+	ring      []*Handle   // the open files that are not parked
+	parked    int         // the number of the others
 	hand      int         // the clock hand: the index in ring that was last considered for eviction
 	overLimit atomic.Bool // after the last eviction, more than limit files were still open
 }
@@ -57,8 +59,10 @@ func (c *Cache) Exhausted() bool {
 func (c *Cache) Count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.ring)
+	return c.countLocked()
 }
+
+func (c *Cache) countLocked() int { return len(c.ring) + c.parked }
 
 // Handle is a reference-counted open file. It is closed when its owner and all its users have
 // released it.
@@ -71,6 +75,7 @@ type Handle struct {
 	// a file can be fsynced after it is reopened, but the kernel may forget a write error that
 	// occurs while the file is closed.
 	unsynced atomic.Bool
+	isParked atomic.Bool // written under Cache.mu
 
 	ringIndex int // guarded by Cache.mu
 }
@@ -112,8 +117,12 @@ func (h *Handle) HasFailedRead() bool { return h.owner.failedRead.Load() }
 func (h *Handle) Unpin() { _ = h.release() }
 
 func (h *Handle) release() error {
-	if h.refs.Add(-1) == 0 {
+	refs := h.refs.Add(-1)
+	if refs == 0 {
 		return h.Close()
+	}
+	if refs == 1 && h.isParked.Load() {
+		h.owner.name.Files.unpark(h)
 	}
 	return nil
 }
@@ -121,23 +130,46 @@ func (h *Handle) release() error {
 // add registers a newly opened file, and evicts others if the cache is over its limit.
 func (c *Cache) add(h *Handle) {
 	c.mu.Lock()
-	h.ringIndex = len(c.ring)
-	c.ring = append(c.ring, h)
+	c.appendToRing(h)
 	c.evictAndUnlock()
+}
+
+// parkIfPinned reports whether it has parked a file of the ring. mu is held.
+func (c *Cache) parkIfPinned(h *Handle) bool {
+	if h.refs.Load() <= 1 {
+		return false
+	}
+	h.isParked.Store(true)
+	if h.refs.Load() <= 1 { // the last user may have left without seeing the flag
+		h.isParked.Store(false)
+		return false
+	}
+	c.removeFromRing(h)
+	c.parked++
+	return true
+}
+
+func (c *Cache) unpark(h *Handle) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h.isParked.Load() {
+		c.removeLocked(h)
+		c.appendToRing(h)
+	}
 }
 
 // evictAndUnlock evicts unpinned files until the cache is within its limit. The caller holds mu,
 // which is unlocked before the files are closed.
 func (c *Cache) evictAndUnlock() {
 	var victims []*Handle
-	for len(c.ring) > c.limit {
+	for c.countLocked() > c.limit {
 		v := c.takeVictim()
 		if v == nil {
 			break
 		}
 		victims = append(victims, v)
 	}
-	c.overLimit.Store(len(c.ring) > c.limit)
+	c.overLimit.Store(c.countLocked() > c.limit)
 	c.mu.Unlock()
 	for _, v := range victims {
 		v.owner.recordCloseError(v.release())
@@ -153,12 +185,11 @@ func (c *Cache) takeVictim() *Handle {
 	var fallback *Handle // the first unsynced file that was skipped
 	skipped := 0
 	for range 2 * len(c.ring) {
-		c.hand++
-		if c.hand >= len(c.ring) {
-			c.hand = 0
+		h := c.nextUnpinned()
+		if h == nil {
+			break
 		}
-		h := c.ring[c.hand]
-		if h.used.Swap(false) || h.refs.Load() > 1 {
+		if h.used.Swap(false) {
 			continue
 		}
 		if h.unsynced.Load() && skipped < maxUnsyncedSkips {
@@ -174,6 +205,21 @@ func (c *Cache) takeVictim() *Handle {
 	}
 	if fallback != nil && c.tryDetach(fallback) {
 		return fallback
+	}
+	return nil
+}
+
+// nextUnpinned moves the hand to the next file that is not pinned, and returns that file or nil. mu is held.
+func (c *Cache) nextUnpinned() *Handle {
+	c.hand++
+	for len(c.ring) > 0 {
+		if c.hand >= len(c.ring) {
+			c.hand = 0
+		}
+		h := c.ring[c.hand]
+		if !c.parkIfPinned(h) { // which puts another file under the hand
+			return h
+		}
 	}
 	return nil
 }
@@ -202,6 +248,20 @@ func (c *Cache) remove(h *Handle) {
 }
 
 func (c *Cache) removeLocked(h *Handle) {
+	if !h.isParked.Load() {
+		c.removeFromRing(h)
+		return
+	}
+	h.isParked.Store(false)
+	c.parked--
+}
+
+func (c *Cache) appendToRing(h *Handle) {
+	h.ringIndex = len(c.ring)
+	c.ring = append(c.ring, h)
+}
+
+func (c *Cache) removeFromRing(h *Handle) {
 	last := c.ring[len(c.ring)-1]
 	c.ring[h.ringIndex], last.ringIndex = last, h.ringIndex
 	c.ring[len(c.ring)-1] = nil
