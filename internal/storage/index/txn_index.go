@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"sort"
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -27,6 +28,11 @@ type TxnEntry struct {
 	First      int64 // the offset of the transaction's first record
 	Last       int64 // the offset of its abort marker
 	LastStable int64 // the last stable offset after that marker
+}
+
+// TxnsFrom returns those entries of an index whose markers are at or above offset.
+func TxnsFrom(entries []TxnEntry, offset int64) []TxnEntry {
+	return entries[sort.Search(len(entries), func(i int) bool { return entries[i].Last >= offset }):]
 }
 
 // Txns is Kafka's TransactionIndex: the aborted transactions whose markers are in one segment. The
@@ -108,7 +114,7 @@ func (x *Txns) Append(e TxnEntry) error {
 func (x *Txns) Collect(out []AbortedTxn, from, to int64) (_ []AbortedTxn, done bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for _, e := range x.entries {
+	for _, e := range TxnsFrom(x.entries, from-1) { // the marker just below an empty range can end the search
 		if e.Last >= from && e.First < to {
 			out = append(out, AbortedTxn{e.ProducerID, e.First})
 		}

@@ -28,9 +28,9 @@ type walk struct {
 // aborted collects the aborted transactions with records in [f.Offset, to), which lie in the first span.
 func (a *attempt) aborted(f Fetch, to int64) (txns []storage.AbortedTxn, incomplete bool, err error) {
 	collect := func(entries []index.TxnEntry, end int64) (complete bool) {
-		for _, e := range entries {
-			if e.Last < f.Offset || e.Last >= end {
-				continue
+		for _, e := range index.TxnsFrom(entries, f.Offset) {
+			if e.Last >= end {
+				break
 			}
 			if e.First < to {
 				txns = append(txns, storage.AbortedTxn{ProducerID: e.ProducerID, FirstOffset: e.First})
@@ -145,7 +145,7 @@ func (a *attempt) txnIndex(s *catalog.Segment, earlier catalog.Spans) ([]index.T
 		return nil, nil
 	}
 	data, err := a.r.layout.Index(s, objects.TxnIndex, a.source)
-	switch notes, noted := s.Notes(); {
+	switch _, noted := s.Notes(); {
 	case !noted && lost(err):
 		if needed, scanErr := a.abortsAfter(s, -1, earlier); needed || scanErr != nil {
 			return nil, cmp.Or(scanErr, err)
@@ -153,14 +153,41 @@ func (a *attempt) txnIndex(s *catalog.Segment, earlier catalog.Spans) ([]index.T
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case noted && catalog.Checksum(data) != notes.TxnIndexCRC:
+	}
+	if entries := a.parsedTxns(data); entries != nil {
+		return entries, nil
+	}
+	if notes, noted := s.Notes(); noted && catalog.Checksum(data) != notes.TxnIndexCRC {
 		return nil, corruptIndex(s, "transaction index", errChecksum)
 	}
 	entries, err := index.ParseTxns(data, s.Base)
 	if err != nil {
 		return nil, corruptIndex(s, "transaction index", err)
 	}
+	a.keepParsedTxns(entries)
 	return entries, nil
+}
+
+// parsedTxns returns the entries of the transaction index that source has just returned, if an earlier read has
+// verified and parsed that download.
+func (a *attempt) parsedTxns(data []byte) []index.TxnEntry {
+	if len(data) == 0 { // the layout may have read only the manifest
+		return nil
+	}
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	return a.index.txns
+}
+
+// keepParsedTxns stores the entries with their download, and charges them to its cache.
+func (a *attempt) keepParsedTxns(entries []index.TxnEntry) {
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	if e := a.index; len(entries) > 0 && e.element != nil {
+		before := e.cost()
+		e.txns = entries
+		e.cache.bytes += e.cost() - before
+	}
 }
 
 // producersAfter returns the producer state at the end of a segment.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -180,5 +181,35 @@ func (f *fixture) repack(s *catalog.Segment, txns []byte) {
 	all, _ := f.layout.Pack(&packed, files)
 	for _, o := range all {
 		store[o.Key], _ = io.ReadAll(o.Body)
+	}
+}
+
+func TestATransactionIndexIsParsedOncePerDownload(t *testing.T) {
+	const aborts = 1000
+	f := newFixture(t)
+	spans := f.uploadTransactions(strings.Repeat("da", aborts))
+	var entries []index.TxnEntry
+	for i := range int64(aborts) {
+		entries = append(entries, index.TxnEntry{ProducerID: 1, First: 2 * i, Last: 2*i + 1, LastStable: 2*i + 2})
+	}
+	keys := objects.Local{}.Keys(spans[0].Segment)
+	f.w.Bucket().Objects[keys[len(keys)-1]] = txnIndexOf(entries...)
+	fetch := Fetch{Spans: spans, Offset: 4, ReadCommitted: true}
+	if _, err := f.fetchOnce(fetch); err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	got, err := f.fetchOnce(fetch)
+	runtime.ReadMemStats(&after)
+	if err != nil || len(got.Aborted) != 1 || got.Aborted[0].FirstOffset != 4 {
+		t.Errorf("aborted %v, error %v", got.Aborted, err)
+	}
+	if bytes := after.TotalAlloc - before.TotalAlloc; bytes > aborts*index.TxnEntrySize/2 {
+		t.Errorf("the second Fetch has allocated %d bytes", bytes)
+	}
+	f.indexes.evict(0, func(*entry) bool { return true })
+	if f.indexes.bytes != 0 {
+		t.Errorf("the empty cache counts %d bytes", f.indexes.bytes)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/tiered/objects"
 )
 
@@ -34,6 +35,7 @@ type entry struct {
 	buffer  *env.Buffer   // behind data; nil for an index
 	data    []byte
 	err     error
+	txns    []index.TxnEntry // data, once a read has verified it as a transaction index
 
 	loading     bool
 	waiters     []func()
@@ -52,7 +54,9 @@ type cache struct {
 	order        list.List // of *entry, least recently used first
 }
 
-func (e *entry) cost() int64 { return int64(len(e.data)) + entryOverhead }
+func (e *entry) cost() int64 {
+	return int64(len(e.data)+len(e.txns)*index.TxnEntrySize) + entryOverhead
+}
 
 func (e *entry) reserved(now time.Duration) bool {
 	return e.loading || !e.consumed && now-e.usedAt < reservation
@@ -151,6 +155,7 @@ type attempt struct {
 	mayLoad bool
 	pinned  []*entry
 	chunk   *entry // the pinned chunk that it read last
+	index   *entry // the pinned index or manifest that it read last
 	missing *entry // the download that it waits for
 	checked checkedBatch
 }
@@ -202,6 +207,7 @@ func (a *attempt) source(what objects.Range) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.index = e
 	return e.data, nil
 }
 
