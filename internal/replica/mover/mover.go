@@ -13,6 +13,7 @@ package mover
 import (
 	"errors"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -93,8 +94,8 @@ const (
 func (m *Mover) Add(r Replica, future *storage.Log) {
 	from, _ := r.Directory()
 	m.queue.Post("move", func() {
-		m.moves = append(m.moves, &move{replica: r, future: future, sourceDir: from})
-		slices.SortStableFunc(m.moves, func(a, b *move) int { return a.replica.Name().Compare(b.replica.Name()) })
+		_, end := m.rangeOf(r.Name())
+		m.moves = slices.Insert(m.moves, end, &move{replica: r, future: future, sourceDir: from})
 		m.postStep()
 	})
 }
@@ -103,12 +104,18 @@ func (m *Mover) Add(r Replica, future *storage.Log) {
 func (m *Mover) Drop(name storage.TopicPartition) {
 	m.queue.Post("end move", func() {
 		// The first may be that of a deleted replica with the same name.
-		for _, mv := range slices.Clone(m.moves) {
-			if mv.replica.Name() == name {
-				m.remove(mv)
-			}
+		start, end := m.rangeOf(name)
+		for _, mv := range slices.Clone(m.moves[start:end]) {
+			m.remove(mv)
 		}
 	})
+}
+
+// rangeOf returns where the moves of a partition are in the sorted list, or would be.
+func (m *Mover) rangeOf(name storage.TopicPartition) (start, end int) {
+	start = sort.Search(len(m.moves), func(i int) bool { return m.moves[i].replica.Name().Compare(name) >= 0 })
+	end = sort.Search(len(m.moves), func(i int) bool { return m.moves[i].replica.Name().Compare(name) > 0 })
+	return start, end
 }
 
 // remove forgets a move. If the controller has been told the new directory, remove reports the
