@@ -36,7 +36,7 @@ var excludedFields = map[string]string{
 	"Quorum.retentionTimer": isTiming, "Quorum.bootstrapCursor": isRouting, "Quorum.fetchesInFlight": isRouting,
 	"Quorum.currentEvent": isScratch, "Quorum.diagnostics": isReport, "Quorum.loggedLeader": isReport,
 	"Quorum.steps": isReport, "Quorum.view": isReport, "Quorum.highWatermarkAtJoin": isReport,
-	"Quorum.leaderReport": isReport, "Quorum.CommitLatency": isReport, "Quorum.Counters": isReport,
+	"Quorum.leaderReport": isReport, "Quorum.listenerLag": isReport, "Quorum.CommitLatency": isReport, "Quorum.Counters": isReport,
 	"Quorum.uncommitted": "it is a cache of the log's end, and what the listener gets from it is checked",
 	"Quorum.lastChecked": "it is a copy of the election and the high watermark",
 	"Quorum.wasVoter":    "only auto-join reads it, which is off",

@@ -328,7 +328,7 @@ func (q *Quorum) applyFetchResponse(
 	q.resetFetchTimeout(f)
 	if !q.stopped {
 		q.highWatermarkAtJoin.CompareAndSwap(0, max(p.HighWatermark, 0))
-		q.leaderReport.Store(&leaderReport{p.HighWatermark, q.env.Monotonic()})
+		q.noteLeaderReport(p.HighWatermark)
 		q.followHighWatermark(p.HighWatermark)
 	}
 	return nil

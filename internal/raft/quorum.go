@@ -74,6 +74,7 @@ type Quorum struct {
 	highWatermarkAtJoin atomic.Int64
 	// leaderReport is what the last Fetch response said about the leader's log, or nil.
 	leaderReport atomic.Pointer[leaderReport]
+	listenerLag  listenerLag
 
 	// CommitLatency measures, on the leader, the time from a batch's append to its commit.
 	// The append's timestamp is rounded down to a millisecond, so the figure is up to 1 ms too high.
