@@ -221,6 +221,7 @@ func (n *Node) openLogManager() error {
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Space, o.Conditions = n.space, n.conditions
 	o.OnStray = n.findStrays
+	n.applied.onApplied = func() { n.logs.OnMetadataApplied() }
 	if n.cfg.Bool("ottla.deletion.guard.enable") {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }
 	}

@@ -451,6 +451,7 @@ type oneLog struct {
 func (h oneLog) Logs() []*storage.Log                      { return []*storage.Log{h.l} }
 func (h oneLog) PrepareCleaning(*storage.Log, int64) error { return nil }
 func (h oneLog) Cleaned(*storage.Log)                      { h.cleaned <- struct{}{} }
+func (h oneLog) Idle()                                     {}
 
 func (h oneLog) CompactionFilter() func(*storage.Log) bool {
 	return func(*storage.Log) bool { return true }

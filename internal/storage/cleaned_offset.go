@@ -55,11 +55,11 @@ func (l *Log) CompactAgainFrom(offset int64) error {
 // CompareCleanerCheckpoint gives a loaded log its entry of cleaner-offset-checkpoint, which is 0 if there is none.
 // It reports whether the log confirms the entry. If not, the caller must rewrite the file. An error fails the log.
 //
-// An entry above the log's compaction history comes from Kafka, or from a log that this one has replaced. Either may
+// An entry that the log cannot account for comes from Kafka, or from a log that this one has replaced. Either may
 // have removed any tombstone or marker below it.
 func (l *Log) CompareCleanerCheckpoint(entry int64) (isConfirmed bool, err error) {
 	end := l.EndOffset()
-	if highest := max(entry, l.CleanedOffset()); highest > l.CompactionHistory().CleanedTo {
+	if highest := max(entry, l.CleanedOffset()); highest > l.accountedTo() {
 		if err := l.ExtendCompactionHistory(CompactionHistory{RemovedTo: min(highest, end)}); err != nil {
 			return false, err
 		}
@@ -71,6 +71,15 @@ func (l *Log) CompareCleanerCheckpoint(entry int64) (isConfirmed bool, err error
 		return l.lowerCleanedOffset(entry)
 	})
 	return entry <= max(l.CleanedOffset(), 0), err
+}
+
+// accountedTo returns the offset up to which the history of a loaded log describes all its compactions. Kafka and
+// earlier releases remove the cleaned mark, so no cleaner but this one has touched a log that has the mark.
+func (l *Log) accountedTo() int64 {
+	if l.CleanedOffset() >= 0 {
+		return l.CompactionHistory().GapsTo
+	}
+	return l.CompactionHistory().CleanedTo
 }
 
 // raiseCleanedOffset needs no fsync, because the old offset stays true. The caller holds flushing.mu and mu.
@@ -97,7 +106,7 @@ func (l *Log) moveCleanedMark(offset int64) error {
 // loadCleanedOffset runs after loadCompactionHistory. Of several marks, the lowest is true.
 //
 // A log without any mark was last written by Kafka or an earlier release. Its history says how far the last pass of
-// Ottla's cleaner was to reach, and only cleaner-offset-checkpoint says whether that pass has ended.
+// such a release was to reach, and only cleaner-offset-checkpoint says whether that pass has ended.
 func (ld *loader) loadCleanedOffset() error {
 	l := ld.l
 	l.cleaning.cleanedOffset.Store(-1)

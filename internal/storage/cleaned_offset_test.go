@@ -68,7 +68,7 @@ func (c *compactingNode) put(l *storage.Log, prefix string, value []byte) {
 func TestAnOlderCopyOfALogIsCompactedAgain(t *testing.T) {
 	for when, isTime := range map[string]func(*storage.Log) bool{
 		"before the pass": func(*storage.Log) bool { return true },
-		"during the pass": func(l *storage.Log) bool { return l.CompactionHistory().CleanedTo > 0 },
+		"during the pass": func(l *storage.Log) bool { return l.CompactionHistory().GapsTo > 0 },
 	} {
 		t.Run(when, func(t *testing.T) {
 			c := newCompactingNode(t, map[string]string{"delete.retention.ms": "0"}, func(o *logdir.ManagerOptions) { o.Cleaner.MaxBytesPerSecond = 1000 })
@@ -101,15 +101,21 @@ func TestTheCheckpointCountsAsFarAsTheLogConfirmsIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		entry   string
 		removes func(name string) bool
-		want    int64 // -1 for the offset that the cleaner has reached
+		// byEarlierRelease gives the log the history that such a release stores before each pass.
+		byEarlierRelease bool
+		want             int64 // -1 for the offset that the cleaner has reached
 	}{
 		"unchanged":                     {want: -1},
 		"lowered by hand":               {entry: "0\n1\nt 0 7\n", want: 7},
 		"removed by hand":               {entry: "0\n0\n", want: 0},
 		"raised by hand":                {entry: "0\n1\nt 0 60\n", want: -1},
-		"written by an earlier release": {removes: isMark, want: -1},
-		"compacted further by Kafka":    {entry: "0\n1\nt 0 60\n", removes: isMark, want: -1},
-		"compacted only by Kafka":       {removes: func(name string) bool { return strings.Contains(name, "/ottla-") }, want: 0},
+		"written by an earlier release": {removes: isMark, byEarlierRelease: true, want: -1},
+		"copied after an earlier release's unfinished pass": {
+			removes: func(name string) bool { return strings.Contains(name, "/ottla-cleaned-") }, byEarlierRelease: true, want: 0,
+		},
+		"loaded by Kafka":            {removes: isMark, want: 0},
+		"compacted further by Kafka": {entry: "0\n1\nt 0 60\n", removes: isMark, byEarlierRelease: true, want: -1},
+		"compacted only by Kafka":    {removes: func(name string) bool { return strings.Contains(name, "/ottla-") }, want: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newCompactingNode(t, nil, nil)
@@ -124,6 +130,9 @@ func TestTheCheckpointCountsAsFarAsTheLogConfirmsIt(t *testing.T) {
 				if c.removes != nil && c.removes(name) {
 					delete(files, name)
 				}
+			}
+			if c.byEarlierRelease {
+				files[cleanedLogDir+layout.CompactionHistoryFile] = fmt.Appendf(nil, "0\n1\n0 %d %[1]d\n", l.CleanedOffset())
 			}
 			if c.entry != "" {
 				files["/logs/"+layout.CleanerCheckpoint] = []byte(c.entry)

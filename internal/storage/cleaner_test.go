@@ -231,7 +231,7 @@ func TestCleanerTakesTheDirtiest(t *testing.T) {
 	c.w.RunFor(20 * time.Second)
 	c.fill(clean, 3)
 	c.fill(dirty, 20)
-	c.w.RunUntil(time.Minute, func() bool { return strings.Contains(c.checkpoint(), "dirty") })
+	c.w.RunUntil(time.Minute, func() bool { return dirty.CleanedOffset() > 0 })
 	if got := clean.CleanedOffset(); got == clean.Active().Base {
 		t.Errorf("the other one was cleaned before, up to %d", got)
 	}
@@ -358,6 +358,7 @@ func TestCleanerCheckpointGoesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+	c.w.RunFor(2 * time.Second)
 	if got := c.checkpoint(); got != "0\n0\n" {
 		t.Errorf("after it was deleted: %q", got)
 	}

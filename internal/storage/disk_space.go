@@ -19,6 +19,9 @@ func HoldsClusterState(topic string) bool {
 	return false
 }
 
+// Volume returns the disk that holds the log, or nil if nobody watches its free space.
+func (l *Log) Volume() *space.Volume { return l.host.space }
+
 // admit returns ErrDiskFull if the disk has too little space to append the batches in b, which have
 // priority p unless they are essential.
 func (l *Log) admit(b []byte, p space.Priority) error {

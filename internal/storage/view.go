@@ -21,9 +21,11 @@ type viewState struct {
 // view is an immutable snapshot of the log's segments and end, which readers use without holding
 // mu.
 type view struct {
-	segments []*segment.Segment // never empty; sorted by base offset; never modified in place
-	size     int64              // of the active segment
-	end      int64              // the log end offset
+	// segments is never empty, and is sorted by base offset. A roll appends to it in place, beyond what any
+	// earlier view sees. Every other change makes a copy.
+	segments []*segment.Segment
+	size     int64 // of the active segment
+	end      int64 // the log end offset
 	// generation increases whenever data is removed. A file position found in one generation is not
 	// valid in another.
 	generation uint64

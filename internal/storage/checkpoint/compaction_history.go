@@ -17,19 +17,24 @@ type CompactionHistory struct {
 	RemovedTo int64
 	// GapsTo is the offset below which any record may be gone. It is at least RemovedTo.
 	GapsTo int64
-	// CleanedTo is the offset up to which the cleaner has maintained this history. It is stored before a pass
-	// ends, so it can be above the log's cleaned offset. If cleaner-offset-checkpoint is higher, Kafka or an
-	// older Ottla has compacted the log since.
+	// CleanedTo is how far the last pass of a release before 0.14 was to reach, or 0. Those releases wrote
+	// cleaner-offset-checkpoint after each pass, so a higher entry means that another program has compacted the log
+	// since. Today's cleaner writes that file later, and Kafka could repeat a pass unnoticed. So it stores 0.
 	CleanedTo int64
 }
 
-// Merge returns the history of a log that has lost what either h or other has lost.
+// Merge returns the history of a log that has lost what either h or other has lost. Its CleanedTo is 0.
 func (h CompactionHistory) Merge(other CompactionHistory) CompactionHistory {
 	return CompactionHistory{
 		RemovedTo: max(h.RemovedTo, other.RemovedTo),
 		GapsTo:    max(h.GapsTo, other.GapsTo, other.RemovedTo),
-		CleanedTo: max(h.CleanedTo, other.CleanedTo),
 	}
+}
+
+// Covers reports whether h already has all losses of other.
+func (h CompactionHistory) Covers(other CompactionHistory) bool {
+	merged := h.Merge(other)
+	return merged.RemovedTo == h.RemovedTo && merged.GapsTo == h.GapsTo
 }
 
 // Below returns the history of the records below end.

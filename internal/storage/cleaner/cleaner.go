@@ -65,7 +65,7 @@ func (o Options) usableThreads() int {
 }
 
 // Cleaner is Kafka's LogCleaner and LogCleanerManager. Each of its threads repeatedly selects the
-// dirtiest log with cleanup.policy=compact, and compacts it. One compaction of one log is called a
+// dirtiest logs with cleanup.policy=compact, and compacts them. One compaction of one log is called a
 // pass. A thread is not a goroutine that stays alive, but a chain of background jobs and timers.
 type Cleaner struct {
 	env   env.Env
@@ -78,9 +78,13 @@ type Cleaner struct {
 	busy        map[*storage.Log]struct{}      // logs that a thread is compacting
 	uncleanable map[*storage.Log]struct{}      // logs whose compaction has failed
 	postponed   map[*storage.Log]time.Duration // logs that sit out Backoff, with the monotonic time of their failed pass
+	waiting     map[int]env.Timer              // threads that wait for current settings; see Wake
+	fullDisks   fullDisks
 	throttle    throttle
 
-	statsMu sync.Mutex // not mu, because that is held during the slow search for the dirtiest log
+	round round
+
+	statsMu sync.Mutex
 	stats   Stats
 }
 
@@ -91,17 +95,22 @@ type Host interface {
 	// CompactionFilter returns a function for one selection, which is false for the logs whose
 	// cleanup.policy may be outdated.
 	CompactionFilter() func(*storage.Log) bool
-	// PrepareCleaning is called before a log is compacted below offset. It flushes the log and
-	// checkpoints its recovery point.
+	// PrepareCleaning is called before a flushed log is compacted below offset. It checkpoints the
+	// log's recovery point.
 	PrepareCleaning(l *storage.Log, offset int64) error
-	// Cleaned checkpoints the cleaned offset of a log after a pass.
+	// Cleaned is called after a pass, which has moved the log's cleaned offset.
 	Cleaned(l *storage.Log)
+	// Idle is called when a thread finds no log to compact. It checkpoints the cleaned offsets that have moved.
+	Idle()
 }
 
 // New returns a cleaner that is not started. Closing the queue stops it.
 func New(e env.Env, queue env.Queue, host Host, o Options) *Cleaner {
-	return &Cleaner{env: e, queue: queue, host: host, opts: o, busy: map[*storage.Log]struct{}{},
-		uncleanable: map[*storage.Log]struct{}{}, postponed: map[*storage.Log]time.Duration{}}
+	return &Cleaner{
+		env: e, queue: queue, host: host, opts: o, busy: map[*storage.Log]struct{}{},
+		uncleanable: map[*storage.Log]struct{}{}, postponed: map[*storage.Log]time.Duration{}, waiting: map[int]env.Timer{},
+		fullDisks: fullDisks{failures: map[*storage.Log]int{}},
+	}
 }
 
 // Threads returns the number of running cleaner threads.
@@ -173,70 +182,56 @@ func (c *Cleaner) optionsForNextPass(id int) (Options, bool) {
 
 func threadName(id int) string { return fmt.Sprintf("kafka-log-cleaner-thread-%d", id) }
 
-// schedule makes a thread search for the dirtiest log after a delay.
-func (c *Cleaner) schedule(id int, after time.Duration) {
-	c.queue.After(after, threadName(id), func() {
+// schedule makes a thread look for dirty logs after a delay.
+func (c *Cleaner) schedule(id int, after time.Duration) env.Timer {
+	return c.queue.After(after, threadName(id), func() {
 		c.env.Go(threadName(id), func() { c.cleanDirtiest(id) })
 	})
 }
 
-// cleanDirtiest starts a pass over the dirtiest log, if any is dirty.
+// cleanDirtiest starts the passes over the dirtiest logs, if any is dirty.
 func (c *Cleaner) cleanDirtiest(id int) {
 	o, ok := c.optionsForNextPass(id)
 	if !ok {
 		return
 	}
-	selected := c.selectLog()
-	if selected.log == nil && selected.held != nil {
-		c.awaitSettings(id, selected.held, o.Backoff)
+	selected, held := c.selectBatch(o)
+	if len(selected) > 0 {
+		c.startBatch(id, selected, o)
 		return
 	}
-	c.countSearch(selected)
-	if selected.log == nil {
-		c.schedule(id, o.Backoff)
+	c.host.Idle()
+	if held != nil {
+		c.awaitSettings(id, held, o.Backoff)
 		return
 	}
-	if err := c.host.PrepareCleaning(selected.log, selected.dirt.FirstUncleanable); err != nil {
-		c.finishPass(id, selected.log, nil, err)
-		return
-	}
-	c.runPass(id, selected.log, newPass(c.env, selected, o))
+	c.schedule(id, o.Backoff)
 }
 
-// settingsRetry is how often a thread asks whether a log's settings are current again.
-const settingsRetry = 20 * time.Millisecond
-
-// awaitSettings makes a thread search again once the host allows a log's compaction, or after limit.
-// The host refuses while any metadata record is unapplied, which is mostly for a moment. So the
-// thread must not sleep as if no log were dirty. It asks about one log, because a search visits all.
+// awaitSettings makes a thread search again at the next Wake, or after limit. The host mostly holds a log back only
+// for a moment, so the thread must not sleep as if no log were dirty.
 func (c *Cleaner) awaitSettings(id int, held *storage.Log, limit time.Duration) {
-	c.queue.After(settingsRetry, threadName(id), func() {
-		c.env.Go(threadName(id), func() {
-			if limit <= settingsRetry || c.host.CompactionFilter()(held) {
-				c.cleanDirtiest(id)
-				return
-			}
-			c.awaitSettings(id, held, limit-settingsRetry)
-		})
-	})
+	c.mu.Lock()
+	c.waiting[id] = c.schedule(id, limit)
+	c.mu.Unlock()
+	if c.host.CompactionFilter()(held) { // the host's Wake may have come during the search
+		c.Wake()
+	}
 }
 
-// runPass continues a pass until it is done or the throttle pauses it.
-func (c *Cleaner) runPass(id int, l *storage.Log, p *pass) {
-	for {
-		bytes, done, err := p.step()
-		c.countStep(p, bytes, done && err == nil)
-		if done || err != nil {
-			c.finishPass(id, l, p, err)
-			return
-		}
-		if wait := c.pace(bytes); wait > 0 {
-			c.env.AfterFunc(wait, func() {
-				c.env.Go(threadName(id), func() { c.runPass(id, l, p) })
-			})
-			return
+// Wake tells the threads that the host no longer holds logs back. It does not block.
+func (c *Cleaner) Wake() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.waiting) == 0 {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.waiting)) {
+		if c.waiting[id].Stop() {
+			c.schedule(id, 0)
 		}
 	}
+	clear(c.waiting)
 }
 
 // pace charges bytes to the I/O throttle, and returns how long the thread must pause.
@@ -246,19 +241,19 @@ func (c *Cleaner) pace(bytes int64) time.Duration {
 	return c.throttle.pace(c.env.Monotonic(), bytes, c.opts.MaxBytesPerSecond)
 }
 
-// finishPass handles the outcome of a pass, and schedules the thread's next search. After a failure
-// only that log waits, so that the thread goes on with the others.
-func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
+// finishPass handles the outcome of a pass. After a failure only that log waits, so that the thread
+// goes on with the others.
+func (c *Cleaner) finishPass(p *pass, err error) {
+	l := p.l
 	switch {
 	case err == nil:
 		c.host.Cleaned(l)
 		p.report()
 	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable(): // the log was truncated, moved or closed
 	case errors.Is(err, storage.ErrDiskFull): // the new segment is removed, and a later pass tries again
+		c.noteFullDisk(l)
 	case isCorruption(err):
-		c.mu.Lock()
-		c.uncleanable[l] = struct{}{}
-		c.mu.Unlock()
+		c.markUncleanable(l)
 		if reportDamage(l, err) {
 			c.env.Logger().Warn("Paused compacting a log until its damaged records are repaired; check the disk",
 				"partition", l.TopicPartition(), "error", err)
@@ -274,9 +269,10 @@ func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 	delete(c.busy, l)
 	if err != nil {
 		c.postponed[l] = c.env.Monotonic()
+	} else {
+		delete(c.fullDisks.failures, l)
 	}
 	c.mu.Unlock()
-	c.schedule(id, 0)
 }
 
 // reportDamage asks for the repair of the segment that an error names, and reports whether one will run.
@@ -297,16 +293,6 @@ func isCorruption(err error) bool {
 	return errors.As(err, &damage) || errors.As(err, &bad)
 }
 
-// selection is the result of assessing all logs, like Kafka's LogToClean and PreCleanStats.
-type selection struct {
-	log       *storage.Log // the dirtiest log, or nil if none needs compaction
-	held      *storage.Log // one of the logs that were left out because their settings may be outdated, or nil
-	dirt      compaction.Dirt
-	cleanable int   // the number of logs that need compaction
-	delayed   int   // the number of logs that are past max.compaction.lag.ms
-	maxDelay  int64 // the longest such delay, in ms
-}
-
 // Retry makes a log eligible again after its compaction has failed.
 func (c *Cleaner) Retry(l *storage.Log) {
 	c.mu.Lock()
@@ -320,77 +306,6 @@ func (c *Cleaner) FailedOn(l *storage.Log) bool {
 	defer c.mu.Unlock()
 	_, failed := c.uncleanable[l]
 	return failed
-}
-
-// selectLog picks the dirtiest eligible log and marks it busy.
-func (c *Cleaner) selectLog() selection {
-	logs := c.host.Logs()
-	held, mayCompact := map[*storage.Log]bool{}, c.host.CompactionFilter()
-	for _, l := range logs {
-		if l.Config().Compact && !mayCompact(l) {
-			held[l] = true
-		}
-	}
-	now := env.ExpiryTime(c.env).UnixMilli()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for l := range c.uncleanable {
-		if !slices.Contains(logs, l) {
-			delete(c.uncleanable, l)
-		}
-	}
-	maps.DeleteFunc(c.postponed, func(_ *storage.Log, at time.Duration) bool { return c.env.Monotonic()-at >= c.opts.Backoff })
-	var selected selection
-	for _, l := range logs {
-		_, busy := c.busy[l]
-		_, uncleanable := c.uncleanable[l]
-		_, postponed := c.postponed[l]
-		cfg := l.Config()
-		if busy || uncleanable || postponed || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
-			continue
-		}
-		if held[l] {
-			selected.held = l
-			continue
-		}
-		d, err := c.assess(l, now, cfg)
-		if err != nil {
-			c.uncleanable[l] = struct{}{}
-			reportDamage(l, err)
-			c.env.Logger().Warn("Stopped compacting a log whose segments cannot be read; check the disk",
-				"partition", l.TopicPartition(), "error", err)
-			continue
-		}
-		selected.add(l, d, cfg.MinDirtyRatio)
-	}
-	if selected.log != nil {
-		c.busy[selected.log] = struct{}{}
-	}
-	return selected
-}
-
-// add considers one log for the selection. A log needs compaction if its dirty ratio exceeds
-// minRatio, or if it has cleanable records older than max.compaction.lag.ms.
-func (s *selection) add(l *storage.Log, dirt compaction.Dirt, minRatio float64) {
-	if dirt.Delay > 0 {
-		s.delayed++
-		s.maxDelay = max(s.maxDelay, dirt.Delay)
-	}
-	if ratio := dirt.Ratio(); dirt.Delay > 0 && dirt.CleanableBytes > 0 || ratio > minRatio {
-		s.cleanable++
-		if s.log == nil || ratio > s.dirt.Ratio() {
-			s.log, s.dirt = l, dirt
-		}
-	}
-}
-
-// assess measures how dirty a log is.
-func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (compaction.Dirt, error) {
-	described, err := l.DescribeForCleaner(cfg)
-	if err != nil {
-		return compaction.Dirt{}, err
-	}
-	return compaction.Assess(described, now), nil
 }
 
 // throttle limits the I/O rate. paidUntil is the time at which the bytes transferred so far would

@@ -24,10 +24,10 @@ import (
 // segments into one. A pass works in steps of one buffer, so that truncating or closing the log
 // never waits long.
 type pass struct {
-	env  env.Env
-	l    *storage.Log
-	opts Options
-	selection
+	env     env.Env
+	l       *storage.Log
+	opts    Options
+	dirt    compaction.Dirt
 	startMs int64            // the wall-clock time at which the pass began
 	rewrite *storage.Rewrite // locked during each step
 	cfg     *storage.LogConfig
@@ -56,10 +56,19 @@ type passStats struct {
 	utilization  float64 // how full the offset map was, from 0 to 1
 }
 
-// newPass begins a pass over the selected log, and allocates its offset map.
-func newPass(e env.Env, selected selection, o Options) *pass {
+// stage is how far a pass has got.
+type stage int
+
+const (
+	stageRunning stage = iota
+	stageWritten       // the last new segment is written, but neither durable nor swapped in
+	stageEnded         // with or without an error
+)
+
+// newPass begins a pass over the selected log. From now on, a truncation of the log aborts it.
+func newPass(e env.Env, selected candidate, o Options) *pass {
 	l := selected.log
-	p := &pass{env: e, l: l, opts: o, selection: selected, cfg: l.Config(), startMs: e.Now().UnixMilli()}
+	p := &pass{env: e, l: l, opts: o, dirt: selected.dirt, cfg: l.Config(), startMs: e.Now().UnixMilli()}
 	p.rewrite = l.BeginRewrite(p.discard)
 	defer p.rewrite.Unlock()
 	all := l.Segments()
@@ -68,19 +77,22 @@ func newPass(e env.Env, selected selection, o Options) *pass {
 			p.segments = append(p.segments, s)
 		}
 	}
-	p.stats.begun = e.Monotonic()
-	p.beginMap()
 	return p
 }
 
 // beginMap moves to the first dirty segment and allocates the offset map.
 func (p *pass) beginMap() {
+	p.stats.begun = p.env.Monotonic()
 	for p.segmentIndex < len(p.segments)-1 && p.segments[p.segmentIndex+1].Base <= p.dirt.FirstDirty {
 		p.segmentIndex++
 	}
 	from, to := p.dirt.FirstDirty, p.dirt.FirstUncleanable
 	p.env.Logger().Debug("Building offset map", "partition", p.l.TopicPartition(), "fromOffset", from, "toOffset", to-1)
-	p.buf = make([]byte, p.opts.readBytes())
+	largest := int64(record.BatchHeaderSize)
+	for _, s := range p.segments {
+		largest = max(largest, s.Size.Load())
+	}
+	p.buf = make([]byte, min(int64(p.opts.readBytes()), largest))
 	p.filter = compaction.Filter{
 		Map:          compaction.NewOffsetMap(p.opts.mapBytes(), p.opts.LoadFactor, to-from),
 		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(), EpochAt: p.l.EpochAt,
@@ -88,20 +100,22 @@ func (p *pass) beginMap() {
 	p.filter.Transactions.Expect(p.l.AbortedIn(from, to))
 }
 
-// step does the next piece of the pass. It returns the bytes read and written, and whether the pass
-// is done. It fails with storage.ErrCleaningAborted, with *DamageError or *record.Error for damaged
+// step does the next piece of the pass. It returns the bytes read and written, and the stage that it
+// has reached. It fails with storage.ErrCleaningAborted, with *DamageError or *record.Error for damaged
 // records, or with an I/O error.
-func (p *pass) step() (bytes int64, done bool, err error) {
+func (p *pass) step() (bytes int64, reached stage, err error) {
 	p.rewrite.Lock()
 	defer p.rewrite.Unlock()
 	if s := p.target; s != nil && p.segmentIndex == p.groupEnd {
 		err = p.syncUnlocked(s)
 	}
 	if !p.rewrite.Valid() {
-		return 0, false, errors.Join(storage.ErrCleaningAborted, p.discard())
+		return 0, stageEnded, errors.Join(storage.ErrCleaningAborted, p.discard())
 	}
 	switch {
 	case err != nil:
+	case !p.mapComplete && p.filter.Map == nil:
+		p.beginMap()
 	case !p.mapComplete:
 		bytes, err = p.readKeys()
 	case p.target != nil && p.segmentIndex == p.groupEnd:
@@ -111,12 +125,23 @@ func (p *pass) step() (bytes int64, done bool, err error) {
 	case p.target != nil:
 		bytes, err = p.clean()
 	default:
-		return 0, true, p.finish()
+		return 0, stageEnded, p.finish()
 	}
 	if err != nil {
-		err = errors.Join(p.abortIfClosed(err), p.discard())
+		return bytes, stageEnded, errors.Join(p.abortIfClosed(err), p.discard())
 	}
-	return bytes, false, err
+	if p.target != nil && p.segmentIndex == len(p.segments) {
+		p.release() // the thread's next pass may start before this one ends
+		return bytes, stageWritten, nil
+	}
+	return bytes, stageRunning, nil
+}
+
+// cancel ends a pass before its first step.
+func (p *pass) cancel() {
+	p.rewrite.Lock()
+	defer p.rewrite.Unlock()
+	p.rewrite.End()
 }
 
 // syncUnlocked seals and fsyncs a finished new segment. That can be slow, so it unlocks the Rewrite
@@ -164,7 +189,6 @@ func (p *pass) finish() error {
 		p.l.Absences().NoteHeld()
 	}
 	p.stats.Stats = p.filter.Stats
-	p.stats.utilization = p.filter.Map.Utilization()
 	p.stats.ended = p.env.Monotonic()
 	p.release()
 	return p.rewrite.MarkCleaned(p.dirt.FirstDirty, p.mappedEnd)
@@ -208,6 +232,7 @@ func (p *pass) readKeys() (int64, error) {
 func (p *pass) endMap() error {
 	p.mapComplete = true
 	p.mappedEnd = p.filter.Map.Latest() + 1
+	p.stats.utilization = p.filter.Map.Utilization()
 	n := 0
 	for n < len(p.segments) && p.segments[n].Base < p.mappedEnd {
 		n++
@@ -301,7 +326,7 @@ func (p *pass) swap() error {
 	p.env.Logger().Debug("Swapping in cleaned segment", "partition", p.l.TopicPartition(), "baseOffset", s.Base,
 		"replacedSegments", len(group))
 	// The history must be durable before the swap, so that a crash cannot hide a removal.
-	history := storage.CompactionHistory{RemovedTo: p.filter.RemovedTo, GapsTo: p.rewrittenEnd(), CleanedTo: p.mappedEnd}
+	history := storage.CompactionHistory{RemovedTo: p.filter.RemovedTo, GapsTo: p.rewrittenEnd()}
 	if err := p.l.ExtendCompactionHistory(history); err != nil {
 		return err
 	}
@@ -426,10 +451,6 @@ func (p *pass) report() {
 	logger.Info("Compacted log", "partition", p.l.TopicPartition(), "cleanedOffset", p.mappedEnd,
 		"recordsBefore", s.MessagesRead, "recordsAfter", s.MessagesWritten,
 		"bytesBefore", s.BytesRead, "bytesAfter", s.BytesWritten, "elapsed", (s.ended - s.begun).Round(time.Millisecond))
-	if p.delayed > 0 {
-		logger.Debug("Logs are past max.compaction.lag.ms", "count", p.delayed, "cleanable", p.cleanable,
-			"maxDelayMs", p.maxDelay)
-	}
 	if s.InvalidMessages > 0 {
 		logger.Warn("Compaction deleted records without a key; check the topic's producers",
 			"partition", p.l.TopicPartition(), "count", s.InvalidMessages)

@@ -29,13 +29,13 @@ func (c *Cleaner) Stats() Stats {
 	return c.stats
 }
 
-func (c *Cleaner) countSearch(selected selection) {
+func (c *Cleaner) countSearch(dirty []candidate, maxDelayMs int64) {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
 	c.stats.Searched, c.stats.DirtyRatio = c.env.Monotonic(), 0
-	c.stats.MaxDelay = duration.Millis(selected.maxDelay)
-	if selected.log != nil {
-		c.stats.DirtyRatio = selected.dirt.Ratio()
+	c.stats.MaxDelay = duration.Millis(maxDelayMs)
+	if len(dirty) > 0 {
+		c.stats.DirtyRatio = dirty[0].dirt.Ratio()
 	}
 }
 

@@ -5,14 +5,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// prepareCleaning runs before a log is compacted below offset. It flushes the whole log, because
-// compaction also relies on transaction markers above offset. It then makes sure that the
+// prepareCleaning runs before a flushed log is compacted below offset. It makes sure that the
 // checkpointed recovery point is at or above offset. Recovery must never replay a compacted
 // segment, because such a segment no longer shows where leader epochs start.
 func (m *Manager) prepareCleaning(e *entry, offset int64) error {
-	if err := e.log.Flush(); err != nil {
-		return err
-	}
 	// The log reports its checkpointed recovery point as soon as a write of the file begins. Take
 	// the lock to wait until any such write has finished.
 	e.dir.checkpointMu.Lock()
@@ -71,8 +67,16 @@ func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {
 
 func (h cleanerHost) Cleaned(l *storage.Log) {
 	if e := h.m.entry(l.TopicPartition()); e != nil {
-		if err := h.m.writeCleanerPoints(e.dir); err != nil {
-			h.m.fail(e.dir, err)
-		}
+		h.m.checkpointLater(e.dir, layout.CleanerCheckpoint)
+		e.dir.hasNewPasses.Store(true)
 	}
+}
+
+func (h cleanerHost) Idle() {
+	h.m.onDirectories(func(d *directory) error {
+		if !d.hasNewPasses.Swap(false) {
+			return nil
+		}
+		return h.m.writeCleanerPoints(d)
+	})()
 }

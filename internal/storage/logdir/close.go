@@ -62,7 +62,7 @@ func (m *Manager) closeDirectory(d *directory, brokerEpoch int64) error {
 		m.env.Logger().Info("Stopped before all logs were loaded", "dir", d.Path)
 		return nil
 	}
-	for _, write := range []func(*directory) error{m.writeRecoveryPoints, m.writeLogStarts, m.writeHighWatermarks} {
+	for _, write := range []func(*directory) error{m.writeRecoveryPoints, m.writeLogStarts, m.writeHighWatermarks, m.writeOutdated} {
 		if err := write(d); err != nil {
 			return err
 		}

@@ -32,9 +32,12 @@ type directory struct {
 	// staleEntries maps the name of each checkpoint file to the deleted partitions that the file
 	// may still list.
 	staleEntries map[string]map[storage.TopicPartition]struct{}
+	late         lateCheckpoints
 
 	journal      atomic.Pointer[journal.Journal] // nil until the logs are loaded, and if the node keeps none
 	keptJournals []string                        // paths; used by Load, and then on the Manager's queue
+
+	hasNewPasses atomic.Bool // the cleaner has compacted a log since it was last idle
 
 	stalls *stall.Meter
 	toLoad atomic.Int32 // the number of subdirectories that Load has yet to open
@@ -43,6 +46,8 @@ type directory struct {
 
 	checkpointMu     sync.Mutex         // held while a checkpoint file is written
 	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
+	// listedStarts is what this process has last written to log-start-offset-checkpoint; guarded by checkpointMu.
+	listedStarts map[storage.TopicPartition]int64
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
 	// marker must keep their old contents.
 	loaded atomic.Bool
@@ -226,12 +231,17 @@ func (m *Manager) checkpointCallback(d *directory) func() error {
 		if err == nil {
 			err = m.writeCleanerPoints(d)
 		}
-		if err != nil {
-			m.fail(d, err)
-			err = fmt.Errorf("rewrite the checkpoints in %s: %w: %w", d.Path, kerr.KafkaStorageError, err)
-		}
-		return err
+		return m.failOnCheckpointError(d, err)
 	}
+}
+
+// failOnCheckpointError takes a directory offline unless err is nil, and returns the error for the log's caller.
+func (m *Manager) failOnCheckpointError(d *directory, err error) error {
+	if err == nil {
+		return nil
+	}
+	m.fail(d, err)
+	return fmt.Errorf("rewrite the checkpoints in %s: %w: %w", d.Path, kerr.KafkaStorageError, err)
 }
 
 // takeOffline takes a directory and all its logs out of service until the next restart. A disk

@@ -189,11 +189,23 @@ func (m *Manager) writeRecoveryPoints(d *directory) error {
 // writeLogStarts writes log-start-offset-checkpoint. It leaves out the logs that simply start at
 // their first segment.
 func (m *Manager) writeLogStarts(d *directory) error {
-	err := m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
-	if err == nil {
-		m.opts.Conditions.Clear(condition.DoubtedLogStart, condition.Subject{Directory: d.Path})
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	listed := map[storage.TopicPartition]int64{}
+	err := m.writeOffsetsLocked(d, layout.LogStartCheckpoint, func(l *storage.Log) (int64, bool) {
+		start, isNeeded := l.StartCheckpoint()
+		if isNeeded {
+			listed[l.TopicPartition()] = start
+		}
+		return start, isNeeded
+	})
+	if err != nil {
+		d.listedStarts = nil
+		return err
 	}
-	return err
+	d.listedStarts = listed
+	m.opts.Conditions.Clear(condition.DoubtedLogStart, condition.Subject{Directory: d.Path})
+	return nil
 }
 
 // offsetFiles lists the checkpoint files of a directory.
@@ -238,8 +250,14 @@ func (m *Manager) hasStaleEntry(d *directory, name string, tp storage.TopicParti
 func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.Log) (int64, bool)) error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
+	return m.writeOffsetsLocked(d, name, offset)
+}
+
+// writeOffsetsLocked is writeOffsets for a caller that holds checkpointMu.
+func (m *Manager) writeOffsetsLocked(d *directory, name string, offset func(*storage.Log) (int64, bool)) error {
 	m.mu.Lock()
 	entries := m.sortedLocked()
+	delete(d.late.outdated, name)
 	delete(d.staleEntries, name) // safe before the write, because a failed write takes the directory offline
 	m.mu.Unlock()
 	d.checkpointBuffer.Reset()

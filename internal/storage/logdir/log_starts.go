@@ -28,6 +28,24 @@ func (m *Manager) CheckpointLogStarts(partitions []storage.TopicPartition) {
 	}
 }
 
+// durableStart returns a log's entry in log-start-offset-checkpoint. It first rewrites the file unless the entry is
+// at least atLeast. That write lists all logs, so it serves the rest of a round of retention too.
+func (m *Manager) durableStart(d *directory, tp storage.TopicPartition, atLeast int64) (int64, error) {
+	if start, isListed := d.listedStart(tp); isListed && start >= atLeast {
+		return start, nil
+	}
+	err := m.writeLogStarts(d)
+	start, _ := d.listedStart(tp)
+	return start, m.failOnCheckpointError(d, err)
+}
+
+func (d *directory) listedStart(tp storage.TopicPartition) (start int64, isListed bool) {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	start, isListed = d.listedStarts[tp]
+	return start, isListed
+}
+
 // reportRejectedStarts warns of the loaded logs whose checkpointed start offset was ignored. The
 // condition lasts until the checkpoint file is rewritten.
 func (m *Manager) reportRejectedStarts(d *directory) {

@@ -185,6 +185,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 		dir := &directory{
 			DirectoryOptions: d, err: d.Err, stalls: m.Stalls.NewMeter(d.Path),
 			logs: map[storage.TopicPartition]*storage.Log{}, staleEntries: map[string]map[storage.TopicPartition]struct{}{},
+			late: lateCheckpoints{outdated: map[string]bool{}},
 		}
 		m.dirs = append(m.dirs, dir)
 		if d.Err != nil {

@@ -147,7 +147,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	}
 	m.events.log(moveFinished, tp, "", "from", current.dir.Path, "to", future.dir.Path)
 	m.removeLater(deletedPath)
-	m.queue.Post("checkpoints after a move", func() { m.checkpointMove(current.dir, future.dir) })
+	m.checkpointMove(l, current.dir, future.dir)
 	return l, nil
 }
 
@@ -169,7 +169,7 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 	}
 	o := storage.LogOptions{
 		Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(),
-		Config: *old.Config(), Clean: clean,
+		Config: *old.Config(), Clean: clean, IsUnlisted: true,
 	}
 	o.StartOffset, o.StartKnown = old.StartCheckpoint()
 	o.RecoveryPoint = old.RecoveryPoint()
@@ -187,16 +187,22 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 	return l, nil
 }
 
-// checkpointMove rewrites the checkpoints of the two directories of a move.
-func (m *Manager) checkpointMove(dirs ...*directory) {
+// checkpointMove has the checkpoints of both directories rewritten after the round of moves. Only a start offset that
+// the segments do not show cannot wait that long, because a crash would bring deleted records back.
+func (m *Manager) checkpointMove(l *storage.Log, from, to *directory) {
 	for _, f := range offsetFiles {
-		m.onDirectories(func(d *directory) error {
-			if d != dirs[0] && d != dirs[1] {
-				return nil
-			}
-			return f.write(m, d)
-		})()
+		m.checkpointLater(from, f.name)
+		m.checkpointLater(to, f.name)
 	}
+	start := l.StartOffset()
+	if l.Config().Tier == nil && start == l.Segments()[0].Base {
+		return
+	}
+	m.queue.Post("log start after a move", func() {
+		if !m.Stopped() && m.failure(to) == nil && m.canCheckpoint(to) {
+			_, _ = m.durableStart(to, l.TopicPartition(), start) // an error takes the directory offline
+		}
+	})
 }
 
 // addFuture registers a loaded future log. A second future log of the same partition becomes a

@@ -184,6 +184,8 @@ func (m *Manager) create(
 // openLog opens a log with the Manager's callbacks and shared state.
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
 	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
+	tp := o.TopicPartition
+	o.DurableStart = func(atLeast int64) (int64, error) { return m.durableStart(dir, tp, atLeast) }
 	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
 	o.Recent = &m.recent
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -13,20 +14,33 @@ import (
 const (
 	// minFreePercent is the free part of a volume below which deletion does not wait.
 	minFreePercent = 20
-	// retentionRetry is the delay until a retention check that has skipped logs is repeated.
+	// retentionRetry is how often a retention check that has skipped logs asks again, if no new image wakes it.
 	retentionRetry = time.Second
 	// retentionWarnAfter keeps an election or a busy metadata loader out of the server's log.
 	retentionWarnAfter = 30 * time.Second
 )
 
-// retentionWait belongs to the Manager's queue.
+// retentionWait belongs to the Manager's queue, apart from wantsWake.
 type retentionWait struct {
+	wantsWake                atomic.Bool // the last check has skipped logs, and no repetition is queued
 	active, retrying, warned bool
 	since                    time.Duration // on the monotonic clock
 }
 
 func (m *Manager) settingsCurrent() bool {
 	return m.opts.SettingsCurrent == nil || m.opts.SettingsCurrent()
+}
+
+// OnMetadataApplied resumes the retention and compaction that wait for current settings. Call it whenever the logs
+// have been given the settings of a new image. It does not block.
+func (m *Manager) OnMetadataApplied() {
+	if !m.settingsCurrent() {
+		return
+	}
+	m.cleaner.Wake()
+	if m.retentionWait.wantsWake.Swap(false) {
+		m.ApplyRetention()
+	}
 }
 
 // mayDeleteIn reports whether retention and compaction may act on the settings of a directory's logs.
@@ -52,6 +66,7 @@ func (m *Manager) deletionFilter() func(*directory) bool {
 // retryRetentionIf ends a retention check, which has skipped logs or not.
 func (m *Manager) retryRetentionIf(skipped bool) {
 	w := &m.retentionWait
+	w.wantsWake.Store(skipped)
 	if !skipped {
 		if w.warned {
 			m.env.Logger().Info("Resumed retention and compaction", "metadataIsCurrent", m.settingsCurrent())
@@ -76,6 +91,7 @@ func (m *Manager) retryRetention() {
 	switch {
 	case !w.active || m.Stopped():
 	case m.settingsCurrent():
+		w.wantsWake.Store(false)
 		m.ApplyRetention()
 	default:
 		if !w.warned && m.env.Monotonic()-w.since >= retentionWarnAfter {

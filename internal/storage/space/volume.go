@@ -123,6 +123,30 @@ func (v *Volume) HasRoomFor(n int64) bool {
 	return err != nil || total <= 0 || free-n > ReserveOf(v.m.opts.Reserve, total)
 }
 
+// HasRoomToCompact measures the volume, and reports whether the cleaner can write n bytes without stopping producers
+// that could otherwise write.
+func (v *Volume) HasRoomToCompact(n int64) bool {
+	if v == nil {
+		return true
+	}
+	total, free, err := v.m.env.FS().Usage(v.dir)
+	if err != nil || total <= 0 || v.writeFailed.Load() {
+		return false
+	}
+	kept := ReserveOf(v.m.opts.Reserve, total)
+	if free < kept {
+		kept /= 4 // as in Allows
+	}
+	return free-n >= kept
+}
+
+// NoteFreed measures the volume after a large file has been removed, so that producers need not wait for the next check.
+func (v *Volume) NoteFreed() {
+	if v != nil {
+		v.check(false /* withBallast */)
+	}
+}
+
 // IsFullAt reports whether producers cannot write, given the result of a statfs. An idle broker does not
 // measure its volumes, so Allows may not know yet.
 func (v *Volume) IsFullAt(total, free int64) bool {
