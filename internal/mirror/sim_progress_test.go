@@ -11,7 +11,7 @@ import (
 )
 
 // TestProgressSeeds checks that a resumed mirror catches up in time, beside one or two nuisances that never
-// stop in its cluster. 15 seeds in a row try every set. Package sim has the same test for other work.
+// stop in its cluster. 28 seeds in a row try every set. Package sim has the same test for other work.
 func TestProgressSeeds(t *testing.T) {
 	first, n := Number(t, "OTTLA_SIM_FIRST", 0), Number(t, "OTTLA_SIM_SEEDS", 1)
 	for seed := first; seed < first+n; seed++ {
@@ -21,7 +21,7 @@ func TestProgressSeeds(t *testing.T) {
 
 func progressOfCatchUp(t *testing.T, seed uint64, set Nuisance) {
 	const segments = 10
-	r := newMirrorRun(t, seed, OneNode(), WithDefaultTimeouts(Layout{Controllers: 3, Brokers: 4, Settings: []string{"default.replication.factor=3"}}))
+	r := newMirrorRun(t, seed, OneNode(), WithDefaultTimeouts(Layout{Controllers: 3, Brokers: 4, Settings: []string{"default.replication.factor=3", NuisanceReserve}}))
 	r.Must(r.Src.CreateTopic("t", 1, 1, "internal.segment.bytes=1000"))
 	r.Must(r.create(r.spec("t"))) // that needs all brokers
 	r.awaitSame("t")

@@ -30,7 +30,7 @@ var progressWorks = []struct {
 }
 
 // TestProgressSeeds checks that background work ends in time beside one or two nuisances that never stop. A
-// seed's last digit selects the work, and 150 seeds in a row try every set of nuisances on every work.
+// seed's last digit selects the work, and 280 seeds in a row try every set of nuisances on every work.
 // Package mirror has the same test for a mirror's catch-up.
 //
 // Each bound is the sum of the waits that the settings prescribe, and of the work's round trips and fsyncs
@@ -49,6 +49,13 @@ func TestProgressSeeds(t *testing.T) {
 	}
 }
 
+// TestProgressOfDeletion takes the nuisances that only later seeds of TestProgressSeeds meet.
+func TestProgressOfDeletion(t *testing.T) {
+	t.Run("compaction behind", func(t *testing.T) { progressOfCompaction(t, 1, AlwaysBehind) })
+	t.Run("retention behind", func(t *testing.T) { progressOfRetention(t, 1, AlwaysBehind) })
+	t.Run("compaction on a full disk", func(t *testing.T) { progressOfCompaction(t, 1, NearlyFullDisk) })
+}
+
 // progressRun is a cluster with four brokers and Kafka's default timeouts. Brokers 1 to 3 have the run's
 // topic, so one of its replicas can be distant, and one can stay down.
 type progressRun struct {
@@ -59,7 +66,7 @@ type progressRun struct {
 func newProgressRun(t *testing.T, seed uint64, controllers int, settings ...string) *progressRun {
 	t.Helper()
 	l := WithDefaultTimeouts(Layout{Controllers: controllers, Brokers: 4})
-	l.Settings = slices.Concat(l.Settings, []string{"min.insync.replicas=1", "log.cleaner.io.buffer.size=4096"}, settings)
+	l.Settings = slices.Concat(l.Settings, []string{"min.insync.replicas=1", "log.cleaner.io.buffer.size=4096", NuisanceReserve}, settings)
 	r := &progressRun{tableRun: &tableRun{t: t}}
 	c, err := NewClusterOf(seed, envsim.Options{TraceLength: Number(t, "OTTLA_SIM_TRACE", 0), OnLog: r.noteWarning}, l)
 	if err != nil {

@@ -22,10 +22,15 @@ const (
 	DistantLink                          // the second broker and the second controller are far from all other nodes
 	MinorityDown                         // the third broker and the third controller stay down
 	RestlessClient                       // a consumer connects, joins its group, leaves and disconnects
+	AlwaysBehind                         // the metadata changes all the time, and the second broker is slow to apply it
+	NearlyFullDisk                       // the first broker has dirty logs whose compaction does not fit; needs NuisanceReserve
 	allNuisances    = 1<<iota - 1
 )
 
-var nuisanceNames = []string{"slow fsyncs", "topics that come and go", "a distant link", "a minority that is down", "a restless client"}
+var nuisanceNames = []string{
+	"slow fsyncs", "topics that come and go", "a distant link", "a minority that is down", "a restless client",
+	"a broker that is always behind", "a nearly full disk",
+}
 
 func (n Nuisance) Has(other Nuisance) bool { return n&other != 0 }
 
@@ -41,7 +46,7 @@ func (n Nuisance) String() string {
 
 // After goes round all sets of one or two nuisances, and returns the set that is some steps after n.
 func (n Nuisance) After(steps int) Nuisance {
-	const sets = 15
+	const sets = 28
 	for steps %= sets; steps > 0; {
 		n = n%allNuisances + 1
 		if bits.OnesCount8(uint8(n)) <= 2 {
@@ -57,11 +62,15 @@ type Nuisances struct {
 	Fsync, RoundTrip time.Duration // the longest
 	TopicChanges     int           // so far
 	Rejoins          int           // of the restless client, so far
+	QuotaChanges     int           // so far
 	run              *WorkloadRun
+	hoard            *hoard // nil without NearlyFullDisk
 }
 
 const (
 	topicChangeInterval = time.Second / 3
+	// loaderDelay is several times quotaChangeInterval, so that the loader never catches up.
+	loaderDelay, quotaChangeInterval = 100 * time.Millisecond, 20 * time.Millisecond
 	// fastFsync and nearRoundTrip bound the simulator's defaults.
 	fastFsync, nearRoundTrip = 200 * time.Microsecond, time.Millisecond
 )
@@ -80,6 +89,14 @@ func (r *WorkloadRun) Afflict(set Nuisance) *Nuisances {
 	}
 	if set.Has(DistantLink) {
 		n.moveAway(r.Workload.Between(10*time.Millisecond, 50*time.Millisecond), r.Brokers()[1], r.Controllers()[1])
+	}
+	if set.Has(NearlyFullDisk) {
+		n.hoard = newHoard(r, r.Brokers()[0])
+	}
+	if set.Has(AlwaysBehind) {
+		n.RoundTrip += loaderDelay
+		r.Brokers()[1].Machine.SlowDownQueue("metadata-loader", loaderDelay)
+		r.Spawn("quotas", n.changeQuotas)
 	}
 	if set.Has(TopicsComeAndGo) {
 		r.Spawn("topics", n.changeTopics)
@@ -114,7 +131,7 @@ func (n *Nuisances) moveAway(delay time.Duration, distant ...*sim.Member) {
 // Cost returns how long some round trips and fsyncs may take, one after the other. Each client that is a
 // nuisance may take the same share of a node's time.
 func (n *Nuisances) Cost(roundTrips, fsyncs int) time.Duration {
-	users := 1 + bits.OnesCount8(uint8(n.Nuisance&(TopicsComeAndGo|RestlessClient)))
+	users := 1 + bits.OnesCount8(uint8(n.Nuisance&(TopicsComeAndGo|RestlessClient|AlwaysBehind)))
 	return time.Duration(users) * (time.Duration(roundTrips)*n.RoundTrip + time.Duration(fsyncs)*n.Fsync)
 }
 
@@ -130,13 +147,35 @@ func (n *Nuisances) Within(bound time.Duration, isDone func() bool) (took time.D
 		return took, fmt.Errorf("not done within %v, beside %v (fsyncs of %v, round trips of %v)", bound, n.Nuisance, n.Fsync, n.RoundTrip)
 	}
 	if !n.areActive() {
-		return took, fmt.Errorf("%v: only %d changes of topics and %d rejoins", n.Nuisance, n.TopicChanges, n.Rejoins)
+		return took, fmt.Errorf("%v: a nuisance is idle, after %d changes of topics, %d of quotas and %d rejoins",
+			n.Nuisance, n.TopicChanges, n.QuotaChanges, n.Rejoins)
+	}
+	if n.hoard != nil {
+		r.Fail(n.hoard.checkRest())
+	}
+	if r.Violation != nil {
+		return took, r.Violation
 	}
 	return took, r.FirstFault()
 }
 
 func (n *Nuisances) areActive() bool {
-	return (!n.Has(TopicsComeAndGo) || n.TopicChanges > 1) && (!n.Has(RestlessClient) || n.Rejoins > 1)
+	return (!n.Has(TopicsComeAndGo) || n.TopicChanges > 1) && (!n.Has(RestlessClient) || n.Rejoins > 1) &&
+		(!n.Has(AlwaysBehind) || n.QuotaChanges > 1) && (n.hoard == nil || n.hoard.failedPasses() > 0)
+}
+
+func (n *Nuisances) changeQuotas(a *Actor) {
+	for i := 1; ; i++ {
+		req := &protocol.AlterClientQuotasRequest{Entries: []protocol.AlterClientQuotasRequestEntryData{{
+			Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "user", EntityName: new("nobody")}},
+			Ops:    []protocol.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: float64(i)}},
+		}}}
+		resp, ok := Call[*protocol.AlterClientQuotasResponse](a, a.Brokers()[0], 1, req)
+		if ok && resp.Entries[0].ErrorCode == kerr.None {
+			n.QuotaChanges++
+		}
+		a.PauseFor(quotaChangeInterval)
+	}
 }
 
 func (n *Nuisances) changeTopics(a *Actor) {

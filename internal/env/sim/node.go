@@ -23,6 +23,8 @@ type machine struct {
 	rebasedAt, wall, mono time.Duration
 	drift                 float64
 
+	queueDelays map[string]time.Duration // by the queue's name; see SlowDownQueue
+
 	frozen        bool
 	held          []*event      // events that came due while frozen
 	busyUntil     time.Duration // the end of the last event's wait for the disk

@@ -11,6 +11,7 @@ type queue struct {
 	n         *Node
 	name      string
 	items     []item
+	delayed   []item // see SlowDownQueue
 	scheduled bool
 	closed    bool
 	onClosed  []func()
@@ -25,7 +26,28 @@ type item struct {
 // NewQueue creates a queue that runs until this incarnation ends.
 func (n *Node) NewQueue(name string) env.Queue { return &queue{n: n, name: name} }
 
-func (q *queue) Post(name string, fn func()) { q.post(item{name: name, fn: fn}) }
+// SlowDownQueue makes each function that is posted to the queues with a name run that much later, also after a restart.
+// The node's other events go on meanwhile, as they do beside a goroutine that has a backlog.
+func (n *Node) SlowDownQueue(name string, delay time.Duration) {
+	if n.m.queueDelays == nil {
+		n.m.queueDelays = map[string]time.Duration{}
+	}
+	n.m.queueDelays[name] = delay
+}
+
+func (q *queue) Post(name string, fn func()) {
+	delay := q.n.m.queueDelays[q.name]
+	if delay == 0 {
+		q.post(item{name: name, fn: fn})
+		return
+	}
+	q.delayed = append(q.delayed, item{name: name, fn: fn})
+	q.n.w.schedule(delay, q.n, "queue", q.name+"/delay", func() {
+		first := q.delayed[0]
+		q.delayed = q.delayed[1:]
+		q.post(first)
+	})
+}
 
 // OnAbandon implements env.Abandoner; see World.Release.
 func (q *queue) OnAbandon(fn func()) { q.n.w.onRelease = append(q.n.w.onRelease, fn) }
