@@ -35,16 +35,25 @@ func newHoard(r *WorkloadRun, broker *sim.Member) *hoard {
 				h.produce(a, p, key, 0, hoardLogBytes/hoardRecords)
 			}
 		}
-		total, free, err := broker.Machine.FS().Usage(sim.FirstDir)
-		a.Fail(err)
-		faults := broker.Machine.Disk().Faults()
-		faults.Capacity = total - free + 2*hoardReserve
-		broker.Machine.Disk().SetFaults(faults)
+		h.limitDisk(a)
 		for p := range int32(hoardPartitions) {
 			h.produce(a, p, hoardRecords, 2, 0) // which is past segment.ms, and so rolls the segment
 		}
+		for {
+			a.PauseFor(time.Second)
+			h.limitDisk(a) // so that the growth of the metadata log does not fill the disk
+		}
 	})
 	return h
+}
+
+func (h *hoard) limitDisk(a *Actor) {
+	machine := h.broker.Machine
+	total, free, err := machine.FS().Usage(sim.FirstDir)
+	a.Fail(err)
+	faults := machine.Disk().Faults()
+	faults.Capacity = total - free + 2*hoardReserve
+	machine.Disk().SetFaults(faults)
 }
 
 func (h *hoard) create(a *Actor) {

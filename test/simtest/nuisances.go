@@ -95,7 +95,6 @@ func (r *WorkloadRun) Afflict(set Nuisance) *Nuisances {
 	}
 	if set.Has(AlwaysBehind) {
 		n.RoundTrip += loaderDelay
-		r.Brokers()[1].Machine.SlowDownQueue("metadata-loader", loaderDelay)
 		r.Spawn("quotas", n.changeQuotas)
 	}
 	if set.Has(TopicsComeAndGo) {
@@ -166,6 +165,10 @@ func (n *Nuisances) areActive() bool {
 
 func (n *Nuisances) changeQuotas(a *Actor) {
 	for i := 1; ; i++ {
+		// The delay stands for the fsyncs of the loader's publishers, which do not run while a broker replays its log.
+		if behind := a.Brokers()[1]; behind.Running {
+			behind.Machine.SlowDownQueue("metadata-loader", loaderDelay)
+		}
 		req := &protocol.AlterClientQuotasRequest{Entries: []protocol.AlterClientQuotasRequestEntryData{{
 			Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "user", EntityName: new("nobody")}},
 			Ops:    []protocol.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: float64(i)}},

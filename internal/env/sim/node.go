@@ -23,8 +23,6 @@ type machine struct {
 	rebasedAt, wall, mono time.Duration
 	drift                 float64
 
-	queueDelays map[string]time.Duration // by the queue's name; see SlowDownQueue
-
 	frozen        bool
 	held          []*event      // events that came due while frozen
 	busyUntil     time.Duration // the end of the last event's wait for the disk
@@ -62,9 +60,10 @@ type Node struct {
 	rand   *Rand
 	logger *slog.Logger
 
-	heldJobs map[string][]func() // by name; see HoldJobs
-	conns    map[int]*conn
-	requests requestMemory
+	heldJobs    map[string][]func()      // by name; see HoldJobs
+	queueDelays map[string]time.Duration // by name; see SlowDownQueue
+	conns       map[int]*conn
+	requests    requestMemory
 }
 
 var _ env.Env = (*Node)(nil)

@@ -26,17 +26,17 @@ type item struct {
 // NewQueue creates a queue that runs until this incarnation ends.
 func (n *Node) NewQueue(name string) env.Queue { return &queue{n: n, name: name} }
 
-// SlowDownQueue makes each function that is posted to the queues with a name run that much later, also after a restart.
+// SlowDownQueue makes each function that is posted to the queues with a name run that much later.
 // The node's other events go on meanwhile, as they do beside a goroutine that has a backlog.
 func (n *Node) SlowDownQueue(name string, delay time.Duration) {
-	if n.m.queueDelays == nil {
-		n.m.queueDelays = map[string]time.Duration{}
+	if n.queueDelays == nil {
+		n.queueDelays = map[string]time.Duration{}
 	}
-	n.m.queueDelays[name] = delay
+	n.queueDelays[name] = delay
 }
 
 func (q *queue) Post(name string, fn func()) {
-	delay := q.n.m.queueDelays[q.name]
+	delay := q.n.queueDelays[q.name]
 	if delay == 0 {
 		q.post(item{name: name, fn: fn})
 		return
