@@ -25,6 +25,7 @@ func TestOnlyVotersCommit(t *testing.T) {
 	s.do(1, appends)
 	s.catchUp(1, 3, 4)
 	s.expectLog(3, "111|1")
+	s.fetch(2, 1) // a voter's fetch makes the leader count again, and confirms only the earlier records
 	s.expectLog(1, "111|1")
 	s.catchUp(1, 2)
 	s.expectLog(1, "1111|")
