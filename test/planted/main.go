@@ -109,7 +109,7 @@ func (h *hunter) huntAll() map[verdict]int {
 			mu.Lock()
 			defer mu.Unlock()
 			counts[r.verdict]++
-			fmt.Printf("%s: %s (%v)\n\t%s\n", r.verdict, b, took, r.detail)
+			fmt.Printf("%s: %s\n\tafter %v: %s\n", r.verdict, b, took, r.detail)
 			reportSeed(b, r.seed)
 			if *verbose || r.verdict == invalid {
 				fmt.Print(r.output)
