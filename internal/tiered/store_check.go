@@ -35,14 +35,39 @@ type distrust struct {
 	until time.Duration // on the monotonic clock
 }
 
+// provenWitnesses spares the partitions of a broker with the right store a search each. They still ask the store.
+type provenWitnesses struct {
+	segments []*catalog.Segment // the store has had one of them
+	until    time.Duration      // on the monotonic clock
+}
+
 // checkStore fails if the cluster has uploads, and the store has none of those that it looks for.
 func (m *Manager) checkStore(done func(error)) {
 	if m.distrust.err != nil && m.env.Monotonic() < m.distrust.until {
 		done(m.distrust.err)
 		return
 	}
+	if m.env.Monotonic() >= m.proven.until {
+		m.searchWitnesses(done)
+		return
+	}
+	m.findAny(m.proven.segments, func(err error) {
+		if !errors.Is(err, errWrongStore) && !errors.Is(err, errOutdated) {
+			done(err)
+			return
+		}
+		m.proven = provenWitnesses{}
+		m.searchWitnesses(done)
+	})
+}
+
+// searchWitnesses reads the whole metadata topic, unless it finds enough witnesses earlier.
+func (m *Manager) searchWitnesses(done func(error)) {
 	e := new(evidence)
 	note := func(err error) {
+		if err == nil && len(e.witnesses) > 0 {
+			m.proven = provenWitnesses{e.witnesses, m.env.Monotonic() + m.options.Load().maxBackoff}
+		}
 		if errors.Is(err, errWrongStore) {
 			m.distrust = distrust{err, m.env.Monotonic() + m.options.Load().maxBackoff}
 			m.recheck(e.witnesses)
