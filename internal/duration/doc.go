@@ -1,4 +1,4 @@
-// Package duration owns the conversions between numbers and time.Duration. They saturate, because
+// Package duration owns the conversions from numbers and ISO 8601 to time.Duration, and back to numbers. They saturate, because
 // people write "for ever" as the largest number that a setting takes: 2147483647 minutes are 4,083
 // years, and a time.Duration wraps around after 292.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 const (
@@ -103,7 +103,7 @@ func (s *Settings) groupOptions() []kgo.Opt {
 
 func resetDuration(policy string) (time.Duration, bool) {
 	text, hasPrefix := strings.CutPrefix(policy, "by_duration:")
-	age, ok := config.ParseISODuration(text)
+	age, ok := duration.ParseISO(text)
 	return age, hasPrefix && ok && age >= 0
 }
 

@@ -302,7 +302,7 @@ func TestBadArguments(t *testing.T) {
 		"list":                            "--store is missing",
 		"list --store ftp://x":            "s3://BUCKET/PREFIX",
 		"list STORE":                      "no backup",
-		"list STORE --at yesterday":       "2026-03-01T14:30:00Z",
+		"list STORE --at yesterday":       "2027-01-31T14:00Z",
 		"list STORE --topics a,b":         "separate names with |",
 		"expire STORE":                    "--keep is missing",
 		"expire STORE --keep -1d":         "such as 30d",

@@ -222,14 +222,8 @@ func (s *session) at() (int64, error) {
 	if !s.cmd.Flags().Changed("at") {
 		return 0, nil
 	}
-	text := command.Text(s.cmd, "at")
-	if t, ok := command.ParseTime(text); ok {
-		return max(t.UnixMilli(), 1), nil
-	}
-	if d, err := command.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
-		return max(time.Now().Add(-d).UnixMilli(), 1), nil
-	}
-	return 0, command.Usagef("--at is %q; use a time with its zone, such as 2026-03-01T14:30:00Z, or a duration ago, such as 90m or 2d", text)
+	at, err := command.Moment(s.cmd, "at", time.Now())
+	return max(at.UnixMilli(), 1), err
 }
 
 func (s *session) throttle() (int64, error) {

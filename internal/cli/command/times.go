@@ -8,6 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ottla-io/ottla/internal/duration"
 )
 
 const day = 24 * time.Hour
@@ -17,11 +22,18 @@ var (
 	// A month and a year have their longest lengths, so that --keep never keeps less than the calendar says.
 	longUnits = map[string]time.Duration{"y": 366 * day, "mo": 31 * day, "w": 7 * day, "d": day}
 
-	errDuration = errors.New("use a duration such as 30d, with the units s, m (minutes), h, d, w, mo or y")
+	errDuration = errors.New("use a duration such as 15m, 30d or PT15M; the units are ms, s, m (minutes), h, d, w, mo and y")
+
+	// unixMillis has too many digits to be taken for seconds, and too few for microseconds.
+	unixMillis = regexp.MustCompile(`^\d{12,13}$`)
 )
 
-// ParseDuration is time.ParseDuration with longer units in front, and without a sign.
+// ParseDuration is time.ParseDuration with longer units in front, and without a sign. It also takes ISO 8601, as in PT15M.
 func ParseDuration(text string) (total time.Duration, _ error) {
+	text = strings.TrimSpace(text)
+	if d, ok := duration.ParseISO(text); ok {
+		return d, nil
+	}
 	for m := longUnit.FindStringSubmatch(text); m != nil; m = longUnit.FindStringSubmatch(text) {
 		n, _ := strconv.Atoi(m[1]) // the pattern bounds it
 		if time.Duration(n) > (math.MaxInt64-total)/longUnits[m[2]] {
@@ -38,8 +50,16 @@ func ParseDuration(text string) (total time.Duration, _ error) {
 }
 
 // ParseTime takes the common spellings of a date and a time with a zone. Without one, a time is ambiguous.
+// A date alone is its start in UTC, and a number is Unix time in milliseconds.
 func ParseTime(text string) (time.Time, bool) {
 	text = strings.ToUpper(strings.TrimSpace(text))
+	if unixMillis.MatchString(text) {
+		ms, _ := strconv.ParseInt(text, 10, 64) // the pattern bounds it
+		return time.UnixMilli(ms), true
+	}
+	if t, err := time.Parse(time.DateOnly, text); err == nil {
+		return t, true
+	}
 	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02 15:04", "20060102T150405", "20060102T1504"} {
 		for _, zone := range []string{"Z07:00", "Z0700", "Z07", "UTC", "GMT", "-0700 MST"} {
 			for _, layout := range []string{clock + zone, clock + " " + zone} {
@@ -50,4 +70,41 @@ func ParseTime(text string) (time.Time, bool) {
 		}
 	}
 	return time.Time{}, false
+}
+
+// Moment returns the time of a flag, which may be written as a duration before now. It is never before 1970, because
+// requests give negative times other meanings.
+func Moment(cmd *cobra.Command, flag string, now time.Time) (time.Time, error) {
+	text := Text(cmd, flag)
+	at, isTime := ParseTime(text)
+	if age, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		at = now.Add(-age)
+	} else if !isTime {
+		return at, Usagef("--%s: value '%s' is invalid; use a duration ago such as 15m or 2d, a time with its zone such as 2027-01-31T14:00Z, "+
+			"a date in UTC, or Unix time in milliseconds", flag, text)
+	}
+	return time.UnixMilli(max(at.UnixMilli(), 0)), nil
+}
+
+// DurationFlag is the method Duration of a flag set, with the spellings of ParseDuration.
+func DurationFlag(flags *pflag.FlagSet, name string, value time.Duration, usage string) {
+	DurationVar(flags, new(time.Duration), name, value, usage)
+}
+
+// DurationVar is DurationFlag for a variable.
+func DurationVar(flags *pflag.FlagSet, target *time.Duration, name string, value time.Duration, usage string) {
+	*target = value
+	flags.Var((*durationValue)(target), name, usage)
+}
+
+// durationValue has the type and the text that GetDuration expects.
+type durationValue time.Duration
+
+func (d *durationValue) Type() string   { return "duration" }
+func (d *durationValue) String() string { return time.Duration(*d).String() }
+
+func (d *durationValue) Set(text string) error {
+	value, err := ParseDuration(text)
+	*d = durationValue(value)
+	return err
 }

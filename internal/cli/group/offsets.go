@@ -32,7 +32,7 @@ func resetFlags(cmd *cobra.Command, kind string) {
 	f.String("shift-by", "", "shift by this `number` of offsets, which may be negative")
 	f.String("to-datetime", "", "reset to the first record since a `time`, as 2006-01-02T15:04:05.000 in UTC or with a "+
 		"zone such as +02:00")
-	f.String("by-duration", "", "reset to the first record that is at most this old, as an ISO 8601 `duration` such as PT15M")
+	f.String("by-duration", "", "reset to the first record that is at most this old, a `duration` such as 15m or PT15M")
 	f.String("from-file", "", "reset to the offsets in a CSV `file`, as --export prints it")
 	f.Bool("dry-run", false, "show what would change, and change nothing")
 	f.Bool("execute", false, "change the offsets")
@@ -102,6 +102,9 @@ func parseDateTime(text string) (time.Time, error) {
 		if when, err := time.Parse("2006-01-02T15:04:05"+zone, text); err == nil {
 			return when, nil
 		}
+	}
+	if when, ok := command.ParseTime(text); ok {
+		return when, nil
 	}
 	return time.Time{}, fmt.Errorf("--to-datetime %q is invalid; write it as in 2006-01-02T15:04:05.000", text)
 }

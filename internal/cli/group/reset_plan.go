@@ -46,9 +46,9 @@ func (t *groupTool) resetTime() (time.Time, error) {
 	if command.Given(t.cmd, "to-datetime") {
 		return parseDateTime(command.Text(t.cmd, "to-datetime"))
 	}
-	age, ok := config.ParseISODuration(command.Text(t.cmd, "by-duration"))
-	if !ok {
-		return time.Time{}, command.Usage("--by-duration is invalid; use an ISO 8601 duration such as PT15M")
+	age, err := command.ParseDuration(command.Text(t.cmd, "by-duration"))
+	if err != nil {
+		return time.Time{}, command.Usagef("--by-duration is invalid; %v", err)
 	}
 	return time.UnixMilli(max(time.Now().Add(-age).UnixMilli(), 0)), nil
 }

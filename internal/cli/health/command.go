@@ -38,8 +38,8 @@ A standby controller counts as down 2 s after its last fetch.`,
 	admin.Flags(cmd)
 	admin.ControllerFlag(cmd)
 	cmd.Flags().Bool("json", false, "print the result as JSON")
-	cmd.Flags().Duration("wait", 0, "check again until the cluster is healthy, for this `duration`, such as 2m")
-	cmd.Flags().Duration("timeout", admin.ShortTime, fmt.Sprintf("the `duration` that a node has for each response (default %v)", admin.ShortTime))
+	command.DurationFlag(cmd.Flags(), "wait", 0, "check again until the cluster is healthy, for this `duration`, such as 2m")
+	command.DurationFlag(cmd.Flags(), "timeout", admin.ShortTime, fmt.Sprintf("the `duration` that a node has for each response (default %v)", admin.ShortTime))
 	return cmd
 }
 

@@ -103,7 +103,7 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
 	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, up to 32 and 8 at first; raise it for a long link")
 	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the mirrored ACLs")
-	f.Duration("local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
+	command.DurationFlag(f, "local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
 	f.Bool("skip-hidden-offsets", false, "pass last offsets for which the source returns no records, as Redpanda does; a very slow record may be lost")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
 	return cmd

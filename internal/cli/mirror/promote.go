@@ -58,11 +58,11 @@ be undone. Run it again to continue after an interruption.`
 
 func promotionFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`; without it, the whole mirror, which then takes no new topics")
-	cmd.Flags().Duration("timeout", 5*time.Minute, "the `duration` to wait, such as 30s; 5m by default")
+	command.DurationFlag(cmd.Flags(), "timeout", 5*time.Minute, "the `duration` to wait, such as 30s; 5m by default")
 }
 
 func quietTimeFlag(cmd *cobra.Command) {
-	cmd.Flags().Duration("quiet-time", 5*time.Second, "the `duration` for which no record may have arrived; 5s by default")
+	command.DurationFlag(cmd.Flags(), "quiet-time", 5*time.Second, "the `duration` for which no record may have arrived; 5s by default")
 }
 
 func kindList() string {

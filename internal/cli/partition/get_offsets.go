@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +40,7 @@ func NewGetOffsets(s *command.Streams) *cobra.Command {
 	f.String("partitions", "", "the `numbers` of partitions, separated by commas (default: all)")
 	f.String("topic-partitions", "", "`patterns` of partitions, separated by commas")
 	f.String("time", "latest", "which offset: latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or the "+
-		"first since a `time` in ms")
+		"first since a `time`: in ms, as a date or a time with its zone, or a duration ago such as 15m")
 	f.Bool("exclude-internal-topics", false, "omit internal topics")
 	return cmd
 }
@@ -74,14 +75,9 @@ func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) e
 	if command.Given(cmd, "topic-partitions") && (command.Given(cmd, "topic") || command.Given(cmd, "partitions")) {
 		return errors.New("--topic-partitions replaces --topic and --partitions; use one form")
 	}
-	text := command.Text(cmd, "time")
-	when, special := admin.OffsetTimes[text]
-	if !special {
-		var err error
-		if when, err = strconv.ParseInt(text, 10, 64); err != nil {
-			return fmt.Errorf("--time: value '%s' is invalid; "+
-				"use a timestamp in ms, latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload", text)
-		}
+	when, err := offsetTime(cmd)
+	if err != nil {
+		return err
 	}
 	patterns, err := partitionPatterns(cmd)
 	if err != nil {
@@ -191,4 +187,20 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 		patterns = append(patterns, p)
 	}
 	return patterns, nil
+}
+
+// offsetTime returns --time in the terms of ListOffsets.
+func offsetTime(cmd *cobra.Command) (int64, error) {
+	text := command.Text(cmd, "time")
+	if when, isNamed := admin.OffsetTimes[text]; isNamed {
+		return when, nil
+	}
+	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return ms, nil
+	}
+	at, err := command.Moment(cmd, "time", time.Now())
+	if err != nil {
+		return 0, fmt.Errorf("%v; or use latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload", err) //nolint:errorlint // Kafka's tool prints no usage
+	}
+	return at.UnixMilli(), nil
 }

@@ -115,7 +115,7 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 	f.Int64Var(&o.throttle, "throttle", defaultThrottle, "the `bytes` per second that each broker may send and receive "+
 		"for the moves, or -1 for no limit; the default yields to a broker's own rate, and rises if producers outrun it")
 	f.IntVar(&o.batchSize, "batch-size", 200, "the largest `number` of partitions that change at once")
-	f.DurationVar(&o.stallTimeout, "stall-timeout", 2*time.Minute,
+	command.DurationVar(f, &o.stallTimeout, "stall-timeout", 2*time.Minute,
 		"how long to wait for a broker that is down, or for moves that make no progress")
 	f.Float64("tolerance", 100*o.planner.Tolerance, "the `percent` by which a broker may differ from its share")
 	f.Float64("max-disk-use", 100*o.planner.MaxFill, "the `percent` of a volume that the plan may fill")

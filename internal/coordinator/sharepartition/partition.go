@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -91,7 +90,7 @@ func (p *partition) resetOffset() (int64, error) {
 		return p.log.OffsetAt(earliest)
 	}
 	if text, ok := strings.CutPrefix(strategy, "by_duration:"); ok {
-		age, ok := config.ParseISODuration(text)
+		age, ok := duration.ParseISO(text)
 		if !ok {
 			return 0, coordinator.Errorf(kerr.UnknownServerError, "share.auto.offset.reset has an invalid duration: %s", text)
 		}

@@ -1,4 +1,4 @@
-package config
+package duration
 
 import (
 	"regexp"
@@ -9,9 +9,9 @@ import (
 
 var isoDuration = regexp.MustCompile(`^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:[.,]\d{0,9})?)S)?)?$`)
 
-// ParseISODuration reads a duration of the form PnDTnHnMn.nS that is not negative. It saturates at
+// ParseISO reads a duration of the form PnDTnHnMn.nS that is not negative. It saturates at
 // about 146 years.
-func ParseISODuration(text string) (d time.Duration, ok bool) {
+func ParseISO(text string) (d time.Duration, ok bool) {
 	text = strings.ToUpper(text)
 	parts := isoDuration.FindStringSubmatch(text)
 	if parts == nil || text == "P" || strings.HasSuffix(text, "T") {
@@ -23,13 +23,4 @@ func ParseISODuration(text string) (d time.Duration, ok bool) {
 		total += n * float64(unit)
 	}
 	return time.Duration(min(total, 1<<62)), true
-}
-
-// checkOffsetReset returns what is wrong with a value of share.auto.offset.reset, or nothing.
-func checkOffsetReset(value string) string {
-	age, byDuration := strings.CutPrefix(value, "by_duration:")
-	if _, ok := ParseISODuration(age); ok && byDuration || value == "earliest" || value == "latest" {
-		return ""
-	}
-	return "use earliest, latest, or by_duration: with an ISO 8601 duration such as PT1H"
 }
