@@ -33,7 +33,7 @@ func (s *Settings) producerOptions() ([]kgo.Opt, error) {
 		kgo.RequiredAcks(acks),
 		kgo.ProducerBatchCompression(codecs[strings.ToLower(s.String("compression.type"))]),
 		kgo.ProduceRequestTimeout(s.Millis("request.timeout.ms")),
-		kgo.RecordPartitioner(s.partitioner()),
+		kgo.RecordPartitioner(s.Partitioner()),
 		kgo.AllowAutoTopicCreation(),
 	}
 	if !idempotent {
@@ -70,7 +70,8 @@ func (s *Settings) Idempotent() bool {
 	return s.Bool("enable.idempotence") && !s.Is("acks", "0") && !s.Is("acks", "1") && mayRetry
 }
 
-func (s *Settings) partitioner() kgo.Partitioner {
+// Partitioner returns the partitioner that a producer's settings choose.
+func (s *Settings) Partitioner() kgo.Partitioner {
 	if s.Is("partitioner.class", roundRobinPartitioner) {
 		s.Ignore("partitioner.adaptive.partitioning.enable", "partitioner.class is set")
 		s.Ignore("partitioner.ignore.keys", "partitioner.class is set")

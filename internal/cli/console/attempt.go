@@ -26,7 +26,7 @@ var (
 	errDeliveryTimeout = errors.New("the partition had no reachable leader, or too few in-sync replicas, for delivery.timeout.ms")
 )
 
-// attempt is one chunk in the client, and the context of its records. Cancelling it fails those that still wait.
+// attempt is one chunk in the client. Cancelling it fails those that still wait.
 type attempt struct {
 	context.Context
 	cancel   context.CancelCauseFunc
@@ -46,10 +46,10 @@ type attempt struct {
 func (s *sender) buffer(chunk []*kgo.Record) *attempt {
 	a := &attempt{dead: s.dead, assigned: make(chan struct{}), unassigned: len(chunk), failed: map[*kgo.Record]error{}}
 	a.Context, a.cancel = context.WithCancelCause(context.Background())
-	a.age = time.Since(chunk[len(chunk)-1].Timestamp)
+	a.age = time.Since(originOf(chunk[len(chunk)-1]).readAt)
 	promise := a.end
 	for _, r := range chunk {
-		r.Context = a
+		originOf(r).attempt = a
 		s.client.Produce(a, r, promise)
 	}
 	notice := time.After(noticeDelay)
@@ -135,7 +135,7 @@ func (s *sender) takeBack(a *attempt, chunk []*kgo.Record) []*kgo.Record {
 
 // OnProduceRecordPartitioned implements kgo.HookProduceRecordPartitioned.
 func (s *sender) OnProduceRecordPartitioned(r *kgo.Record, broker int32) {
-	a, _ := r.Context.(*attempt)
+	a := originOf(r).attempt
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.unacknowledged {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -46,7 +45,6 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 		if err != nil {
 			return err
 		}
-		r.Timestamp = time.Now()
 		b.bytes.Add(recordBytes(r))
 		select {
 		case b.records <- r:

@@ -32,7 +32,8 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 		Example: `  ottla console-consumer --topic greetings --from-beginning
   ottla console-consumer --topic greetings --tail 10 --exit-at-end
   ottla console-consumer --topic prices --group reporting --formatter-property print.key=true
-  ottla console-consumer --topic orders --partition 0 --offset 42`,
+  ottla console-consumer --topic orders --partition 0 --offset 42
+  ottla console-consumer --topic orders --since 2h --until 1h --json > orders.jsonl`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, args []string) error { return consoleConsumer(cmd.Context(), s, cmd) },
 	}
@@ -46,12 +47,14 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	f.Bool("from-beginning", false, "start at the oldest record, unless the group has a committed offset")
 	f.String("tail", "", "start this `number` of offsets before the end of each partition; not with a group")
 	f.String("since", "", "start at this `time`, such as 2027-01-31T14:00Z, or this long ago, such as 15m; not with a group")
+	f.String("until", "", "stop at the first record since this `time` or this long ago, and otherwise as --exit-at-end does; starts at the oldest record by default")
+	f.Bool("json", false, "print each record as a line of JSON, with its position, time, key, value and headers")
 	f.Bool("exit-at-end", false, "stop where the partitions ended at the start, or at an open transaction with read_committed")
 	f.String("group", "", "the consumer `group`, whose members share the partitions and commit their offsets")
 	f.String("max-messages", "", "stop after this `number` of records")
 	f.String("timeout-ms", "", "stop after this many `milliseconds` without a record")
 	f.String("isolation-level", "read_uncommitted", "the isolation `level`; "+
-		"read_committed omits records of open and aborted transactions")
+		"read_committed omits records of open and aborted transactions, and is the default with --json")
 	f.String("formatter", formatterPackage+"DefaultMessageFormatter",
 		"the `class` that prints records, of "+strings.TrimSuffix(formatterPackage, ".")+": DefaultMessageFormatter, "+
 			"LoggingMessageFormatter, NoOpMessageFormatter, or one for an internal topic, such as OffsetsMessageFormatter")
@@ -88,6 +91,7 @@ type consumeJob struct {
 	offset      kgo.Offset // where to begin
 	hasOffset   bool       // from --offset
 	start       *start     // from --tail or --since, or nil
+	until       time.Time  // zero without --until
 	exitsAtEnd  bool
 	maxMessages int64 // -1: no end
 	timeout     time.Duration
@@ -173,7 +177,11 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 	if job.offset, err = startOffset(cmd, job.settings); err != nil {
 		return nil, err
 	}
-	if job.start, err = parseStart(cmd, job.inGroup(), time.Now()); err != nil {
+	now := time.Now()
+	if job.start, err = parseStart(cmd, job.inGroup(), now); err != nil {
+		return nil, err
+	}
+	if job.until, err = parseUntil(cmd, job.start, now); err != nil {
 		return nil, err
 	}
 	if job.start != nil {
@@ -181,7 +189,7 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 		job.settings.SetDefault("auto.offset.reset", "earliest") // if retention overtakes the consumer
 	}
 	job.hasOffset = command.Given(cmd, "offset")
-	job.exitsAtEnd = command.Given(cmd, "exit-at-end")
+	job.exitsAtEnd = command.Given(cmd, "exit-at-end") || command.Given(cmd, "until")
 	if ms, err := limit(cmd, "timeout-ms"); err != nil {
 		return nil, err
 	} else if job.timeout = math.MaxInt64; ms >= 0 {
@@ -212,6 +220,12 @@ func consumerSettings(cmd *cobra.Command) (*admin.Settings, error) {
 		if !settings.Is("auto.offset.reset", "earliest") {
 			return nil, errors.New("--from-beginning contradicts auto.offset.reset; remove one of them")
 		}
+	}
+	if command.Given(cmd, "until") {
+		settings.SetDefault("auto.offset.reset", "earliest")
+	}
+	if command.Given(cmd, "json") { // a copy would otherwise turn aborted records into committed ones
+		settings.SetDefault("isolation.level", "read_committed")
 	}
 	if command.Given(cmd, "isolation-level") {
 		settings.Set("isolation.level", command.Text(cmd, "isolation-level"))
@@ -260,6 +274,10 @@ func startOffset(cmd *cobra.Command, settings *admin.Settings) (kgo.Offset, erro
 
 // recordPrinter is the formatter that --formatter and its properties choose.
 func recordPrinter(s *command.Streams, cmd *cobra.Command) (func(io.Writer, *kgo.Record) error, error) {
+	if command.Given(cmd, "json") {
+		return new(jsonWriter).write, command.RefuseTogether(cmd, "json",
+			"formatter", "formatter-config", "formatter-property", "property", "key-deserializer", "value-deserializer")
+	}
 	props, err := readProperties(cmd, []string{"formatter-config"}, []string{"property", "formatter-property"})
 	if err != nil {
 		return nil, err

@@ -58,6 +58,9 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 		return nil, err
 	}
 	e.limits = e.list(ctx, partitions, admin.OffsetTimes["latest"])
+	if !j.until.IsZero() {
+		e.limitTo(ctx, j.until)
+	}
 	earliest := e.list(ctx, admin.SortedPartitions(e.limits), admin.OffsetTimes["earliest"])
 	from := j.startOrReset()
 	targets := e.limits
@@ -90,6 +93,15 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 		}
 	}
 	return e, err
+}
+
+// limitTo moves each limit down to the partition's first record since a time, if it has one.
+func (e *ends) limitTo(ctx context.Context, until time.Time) {
+	for tp, offset := range e.list(ctx, admin.SortedPartitions(e.limits), until.UnixMilli()) {
+		if offset >= 0 {
+			e.limits[tp] = min(e.limits[tp], offset)
+		}
+	}
 }
 
 // failPastEnd fails the partitions whose start lies beyond the log, as after a lost volume. They would count as read.

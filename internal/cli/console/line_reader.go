@@ -3,7 +3,6 @@ package console
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -22,10 +21,13 @@ type lineReader struct {
 	headersDelimiter, headersSep, headersKeySep string
 	headersPattern                              *regexp.Regexp // of headersSep, which Kafka takes for a regular expression
 	nullMarker                                  *string
+	json                                        *jsonReader // nil for lines of text
+	partition                                   int32       // of all records, or anyPartition
 	in                                          *bufio.Reader
 	prompt                                      io.Writer // nil without a terminal
 	isTyped                                     bool      // the input is a terminal
 	line                                        int
+	buffer                                      []byte // of readLine
 	skipLF                                      bool
 	maxLineBytes                                int64
 }
@@ -38,7 +40,7 @@ var readerProperties = []string{
 // newLineReader reads the properties of Kafka's LineMessageReader.
 func newLineReader(topic string, props map[string]string, in io.Reader) (*lineReader, error) {
 	r := &lineReader{topic: topic, keySeparator: "\t", headersDelimiter: "\t", headersSep: ",", headersKeySep: ":",
-		in: bufio.NewReaderSize(in, 1<<16), maxLineBytes: math.MaxInt64}
+		in: bufio.NewReaderSize(in, 1<<16), maxLineBytes: math.MaxInt64, partition: anyPartition}
 	for _, key := range []string{"parse.key", "parse.headers", "ignore.error"} {
 		if value := strings.ToLower(strings.TrimSpace(props[key])); value != "" && value != "true" && value != "false" {
 			return nil, fmt.Errorf("%s=%.40s is invalid; use true or false", key, props[key])
@@ -79,8 +81,7 @@ func newLineReader(topic string, props map[string]string, in io.Reader) (*lineRe
 	return r, nil
 }
 
-// next returns the record of the next line; io.EOF after the last one. For a line above maxLineBytes, the record is
-// empty, and droppedBytes has the line's size.
+// next returns the record of the next line; io.EOF after the last one. For a line above maxLineBytes, the record is empty.
 func (r *lineReader) next() (*kgo.Record, error) {
 	for {
 		r.line++
@@ -92,7 +93,9 @@ func (r *lineReader) next() (*kgo.Record, error) {
 			return nil, err
 		}
 		if size > r.maxLineBytes {
-			return &kgo.Record{Topic: r.topic, Context: context.WithValue(context.Background(), droppedKey{}, size)}, nil
+			rec := newRecord(r.topic)
+			originOf(rec).droppedBytes = size
+			return rec, nil
 		}
 		if r.line == 1 && r.hasFields() {
 			if strings.HasPrefix(line, "\xff\xfe") || strings.HasPrefix(line, "\xfe\xff") {
@@ -106,23 +109,15 @@ func (r *lineReader) next() (*kgo.Record, error) {
 	}
 }
 
-// droppedKey is the key of the size of a line that is too long, in its record's context.
-type droppedKey struct{}
-
-// droppedBytes returns the size of the line that a record stands for, if the reader has not kept that line.
-func droppedBytes(r *kgo.Record) (size int64, isDropped bool) {
-	if r.Context != nil {
-		size, isDropped = r.Context.Value(droppedKey{}).(int64)
-	}
-	return size, isDropped
-}
-
-func (r *lineReader) hasFields() bool { return r.parseKey || r.parseHeaders }
+func (r *lineReader) hasFields() bool { return r.parseKey || r.parseHeaders || r.json != nil }
 
 // isBlank reports whether a line of keyed input has neither text nor a separator, and so is no record.
 func (r *lineReader) isBlank(line string) bool {
 	if !r.hasFields() || r.ignoreError || strings.TrimSpace(line) != "" {
 		return false
+	}
+	if r.json != nil {
+		return true
 	}
 	if r.parseHeaders {
 		return !strings.Contains(line, r.headersDelimiter)
@@ -130,8 +125,28 @@ func (r *lineReader) isBlank(line string) bool {
 	return !strings.Contains(line, r.keySeparator)
 }
 
-func (r *lineReader) parse(line string) (_ *kgo.Record, err error) {
-	rec := &kgo.Record{Topic: r.topic}
+func (r *lineReader) parse(line string) (*kgo.Record, error) {
+	parse := r.parseText
+	if r.json != nil {
+		parse = r.parseJSON
+	}
+	rec, err := parse(line)
+	if err == nil && r.partition != anyPartition {
+		originOf(rec).partition = r.partition
+	}
+	return rec, err
+}
+
+func (r *lineReader) parseJSON(line string) (*kgo.Record, error) {
+	rec := newRecord(r.topic)
+	if err := r.json.parse(line, rec); err != nil {
+		return nil, fmt.Errorf("line %d and the lines after it were not sent: %w", r.line, err)
+	}
+	return rec, nil
+}
+
+func (r *lineReader) parseText(line string) (_ *kgo.Record, err error) {
+	rec := newRecord(r.topic)
 	rest := line
 	headers, hasHeaders := "", false
 	if r.parseHeaders {
@@ -215,10 +230,10 @@ func (r *lineReader) splitHeaders(text string) ([]kgo.RecordHeader, error) {
 // readLine reads up to a line end, which is LF, CR or CR LF. A last line needs none. Of a line with more than
 // maxLineBytes, it keeps only a part, and counts the rest.
 func (r *lineReader) readLine() (text string, size int64, err error) {
-	var line []byte
+	r.buffer = r.buffer[:0]
 	for {
 		if _, err := r.in.Peek(1); errors.Is(err, io.EOF) && size > 0 {
-			return string(line), size, nil
+			return string(r.buffer), size, nil
 		} else if err != nil {
 			return "", 0, err
 		}
@@ -230,7 +245,7 @@ func (r *lineReader) readLine() (text string, size int64, err error) {
 		end := lineEnd(chunk)
 		size += int64(end)
 		if size <= r.maxLineBytes {
-			line = append(line, chunk[:end]...)
+			r.buffer = append(r.buffer, chunk[:end]...)
 		}
 		if end == len(chunk) {
 			_, _ = r.in.Discard(end)
@@ -241,7 +256,7 @@ func (r *lineReader) readLine() (text string, size int64, err error) {
 		if r.skipLF && r.in.Buffered() > 0 {
 			r.discardLF()
 		}
-		return string(line), size, nil
+		return string(r.buffer), size, nil
 	}
 }
 

@@ -29,7 +29,8 @@ func NewConsoleProducer(s *command.Streams) *cobra.Command {
 kafka-console-producer.sh does. At a terminal, type lines after the prompt and end with ctrl-D.
 If records are lost, the last line on standard error has their count; the exit code is then 1.`,
 		Example: `  echo hello | ottla console-producer --topic greetings
-  ottla console-producer --topic prices --reader-property parse.key=true --reader-property key.separator=: < prices.txt`,
+  ottla console-producer --topic prices --reader-property parse.key=true --reader-property key.separator=: < prices.txt
+  ottla console-producer --topic orders --json < orders.jsonl`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, args []string) error { return consoleProducer(cmd.Context(), s, cmd) },
 	}
@@ -37,6 +38,8 @@ If records are lost, the last line on standard error has their count; the exit c
 	admin.Flags(cmd)
 	command.VersionFlag(s, cmd)
 	f.String("topic", "", "the topic's `name` (required)")
+	f.String("partition", "", "write all records to the partition with this `number`")
+	f.Bool("json", false, "read one record in JSON from each line, as console-consumer --json prints it")
 	f.Bool("sync", false, "wait for each record's acknowledgement before sending the next")
 	f.String("compression-codec", "", "the `codec`: none, gzip, snappy, lz4 or zstd; without a value gzip")
 	command.Optional(cmd, "compression-codec", "gzip")
@@ -152,6 +155,13 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	}
 	defer sender.close()
 	reader.maxLineBytes = min(settings.Long("max.request.size"), settings.Long("buffer.memory")) + separatorBytes
+	if reader.json != nil {
+		client := settings.AdminClient(s)
+		defer client.Close()
+		client.Timeout = settings.Millis("max.block.ms")
+		reader.json.checkAge = newAgeCheck(ctx, client, reader.topic)
+		reader.maxLineBytes *= maxEscapeBytes
+	}
 	if sender.batchBytes <= admin.BatchOverheadBytes && !sender.unacknowledged && !command.Given(cmd, "sync") {
 		settings.Note("batch.size", "does not turn batching off in this tool; use --sync for one line in each batch")
 	}
@@ -179,6 +189,9 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 const separatorBytes = 4 << 20
 
 func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineReader, error) {
+	if err := command.RefuseTogether(cmd, "json", "line-reader", "reader-config", "reader-property", "property"); err != nil {
+		return nil, err
+	}
 	if class := command.Text(cmd, "line-reader"); class != lineReaderClass {
 		return nil, fmt.Errorf("line reader %s is unknown; use %s", class, lineReaderClass)
 	}
@@ -189,6 +202,14 @@ func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineR
 	reader, err := newLineReader(topic, props.merge(s.Err, "reader properties", readerProperties), s.In)
 	if err != nil {
 		return nil, err
+	}
+	if command.Given(cmd, "json") {
+		reader.json = &jsonReader{}
+	}
+	if command.Given(cmd, "partition") {
+		if reader.partition, err = command.Int32(cmd, "partition"); err != nil || reader.partition < 0 {
+			return nil, command.Usagef("--partition: value '%s' is invalid; use a number of 0 or more", command.Text(cmd, "partition"))
+		}
 	}
 	reader.isTyped = command.IsTerminal(s.In)
 	if reader.isTyped && command.IsTerminal(s.Out) {

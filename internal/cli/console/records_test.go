@@ -124,7 +124,7 @@ func TestLineReaderDoesNotKeepALineThatIsTooLong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if size, _ := droppedBytes(long); size != 300_000 || long.Value != nil {
+	if size := originOf(long).droppedBytes; size != 300_000 || long.Value != nil {
 		t.Errorf("it counts %d bytes, and keeps %d", size, len(long.Value))
 	}
 	if next, err := r.next(); err != nil || string(next.Value) != "next" {

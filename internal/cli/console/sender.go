@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ type sender struct {
 	stderr      io.Writer
 	interrupted <-chan struct{}
 	options     []kgo.Opt
+	partitioner namedPartitions
 	client      *kgo.Client
 	batchBytes  int64 // batch.size
 	batchLimit  int64 // of the client: batch.size or max.request.size
@@ -65,7 +67,8 @@ func newSender(settings *admin.Settings, seeds []string, stderr io.Writer, inter
 		s.flushBytes = minFlushBytes
 	}
 	opts = append(opts, kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(),
-		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s))
+		kgo.AllowIdempotentProduceCancellation(), kgo.WithHooks(s), kgo.RecordPartitioner(&s.partitioner))
+	s.partitioner.others = settings.Partitioner()
 	s.options = opts
 	return s, s.connect()
 }
@@ -111,7 +114,7 @@ func (s *sender) send(chunk []*kgo.Record) {
 	alwaysAllowed := min(s.batchLimit, s.settings.Long("max.request.size"), s.settings.Long("buffer.memory")) - admin.BatchOverheadBytes
 	allowed := make([]*kgo.Record, 0, len(chunk))
 	for _, r := range chunk {
-		if bytes, isDropped := droppedBytes(r); isDropped {
+		if bytes := originOf(r).droppedBytes; bytes > 0 {
 			s.lost++
 			fmt.Fprintf(s.stderr, "cannot produce to topic %s (a line of %d bytes): %v\n", r.Topic, bytes, s.settings.CheckRecordSize(bytes))
 			continue
@@ -245,7 +248,7 @@ func (s *sender) try(chunk []*kgo.Record) map[*kgo.Record]error {
 		}
 		chunk = s.takeBack(a, chunk)
 		s.client.ForceMetadataRefresh()
-		if time.Since(chunk[len(chunk)-1].Timestamp) > s.settings.Millis("delivery.timeout.ms") {
+		if time.Since(originOf(chunk[len(chunk)-1]).readAt) > s.settings.Millis("delivery.timeout.ms") {
 			for _, r := range a.leaderless {
 				s.reportLost(r, errDeliveryTimeout)
 			}
@@ -267,5 +270,6 @@ func (s *sender) reportLost(r *kgo.Record, err error) {
 	} else if errors.Is(err, errDeliveryTimeout) {
 		s.timedOut.delivery = true
 	}
-	fmt.Fprintf(s.stderr, "cannot produce to topic %s (key %s, value %s): %v\n", r.Topic, sizeOf(r.Key), sizeOf(r.Value), produceError(err))
+	fmt.Fprintf(s.stderr, "cannot produce to topic %s (key %s, value %s): %v\n", r.Topic, sizeOf(r.Key), sizeOf(r.Value),
+		cmp.Or(s.partitioner.explain(r), produceError(err)))
 }

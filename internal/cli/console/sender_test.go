@@ -84,9 +84,15 @@ func (o outage) reconnect() {
 	})
 }
 
+func record(topic string, key, value []byte) *kgo.Record {
+	r := newRecord(topic)
+	r.Key, r.Value = key, value
+	return r
+}
+
 func (o outage) write(values ...string) {
 	for _, value := range values {
-		o.send([]*kgo.Record{{Topic: "t", Value: []byte(value)}})
+		o.send([]*kgo.Record{record("t", nil, []byte(value))})
 	}
 }
 
@@ -104,7 +110,9 @@ func (o outage) expect(lost int, want ...string) {
 func TestUnacknowledgedRecordsWithoutALeaderAreCounted(t *testing.T) {
 	o := newOutage(t, map[string]string{"acks": "0"})
 	o.reconnect()
-	o.send([]*kgo.Record{{Topic: "t", Timestamp: time.Now().Add(-o.settings.Millis("delivery.timeout.ms"))}})
+	r := newRecord("t")
+	originOf(r).readAt = time.Now().Add(-o.settings.Millis("delivery.timeout.ms"))
+	o.send([]*kgo.Record{r})
 	if o.lost != 1 {
 		t.Errorf("%d records are lost, want 1", o.lost)
 	}
@@ -127,7 +135,7 @@ func newSingleNode(t *testing.T, acks string) outage {
 func repeated(count, bytes int) (records []*kgo.Record) {
 	value := make([]byte, bytes)
 	for range count {
-		records = append(records, &kgo.Record{Topic: "t", Value: value, Timestamp: time.Now()})
+		records = append(records, record("t", nil, value))
 	}
 	return records
 }
@@ -277,7 +285,7 @@ func TestADeadPartitionIsAwaitedOnce(t *testing.T) {
 	expect := func(timeoutMs string, deadBytes, lost int, waits bool) {
 		t.Helper()
 		o.settings.Set("delivery.timeout.ms", timeoutMs)
-		o.send([]*kgo.Record{{Topic: "k", Key: []byte("a")}, {Topic: "k", Key: []byte("d"), Value: make([]byte, deadBytes)}})
+		o.send([]*kgo.Record{record("k", []byte("a"), nil), record("k", []byte("d"), make([]byte, deadBytes))})
 		if o.lost != lost || o.timedOut.delivery != waits {
 			t.Fatalf("%d records are lost, want %d; waited in full: %t", o.lost, lost, o.timedOut.delivery)
 		}

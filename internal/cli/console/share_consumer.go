@@ -34,7 +34,7 @@ A new group starts according to its share.auto.offset.reset, by default at the e
 	command.VersionFlag(s, cmd)
 	f, common := cmd.Flags(), NewConsoleConsumer(s).Flags()
 	for _, name := range []string{
-		"topic", "max-messages", "timeout-ms", "formatter", "formatter-config", "formatter-property", "key-deserializer",
+		"topic", "json", "max-messages", "timeout-ms", "formatter", "formatter-config", "formatter-property", "key-deserializer",
 		"value-deserializer", "enable-systest-events", "command-property", "property", "consumer-property",
 	} {
 		f.AddFlag(common.Lookup(name))

@@ -37,13 +37,20 @@ func parseStart(cmd *cobra.Command, inGroup bool, now time.Time) (*start, error)
 		}
 		return &start{when: admin.OffsetTimes["latest"], back: n}, nil
 	}
-	at, isTime := command.ParseTime(text)
-	if age, err := command.ParseDuration(text); err == nil {
-		at = now.Add(-age)
-	} else if !isTime {
-		return nil, command.Usagef("--since: value '%s' is invalid; use a duration such as 15m or 2d, or a time with a zone such as 2027-01-31T14:00Z", text)
+	at, err := command.Moment(cmd, "since", now)
+	return &start{when: at.UnixMilli()}, err
+}
+
+// parseUntil reads --until. It returns the zero time without it.
+func parseUntil(cmd *cobra.Command, from *start, now time.Time) (time.Time, error) {
+	if !command.Given(cmd, "until") {
+		return time.Time{}, nil
 	}
-	return &start{when: max(at.UnixMilli(), 0)}, nil
+	until, err := command.Moment(cmd, "until", now)
+	if err == nil && from != nil && until.UnixMilli() <= from.when {
+		return until, command.Usage("--until is not after --since, so no record could be printed; a duration counts back from now, as in --since 2h --until 1h")
+	}
+	return until, err
 }
 
 func (s start) offset() kgo.Offset {

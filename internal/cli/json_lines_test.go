@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/ottlatest"
+)
+
+// expectWrite gives lines to console-producer. The pattern is for its standard error.
+func expectWrite(t *testing.T, flags, lines string, wantCode int, pattern string) {
+	t.Helper()
+	var out strings.Builder
+	code := run(t.Context(), strings.Fields("ottla console-producer "+flags), strings.NewReader(lines), &out, &out)
+	if code != wantCode || !regexp.MustCompile(pattern).MatchString(out.String()) {
+		t.Errorf("%s: want exit code %d and %s, got %d and:\n%s", flags, wantCode, pattern, code, &out)
+	}
+}
+
+func TestRecordsAreCopiedThroughJSONLines(t *testing.T) {
+	t.Parallel()
+	forEver := ottlatest.TopicWith("t", 3, map[string]string{"retention.ms": "-1"})
+	from, to := ottlatest.Start(t, forEver), ottlatest.Start(t, forEver)
+	from.Produce("t",
+		ottlatest.Record{Partition: 2, Timestamp: time.UnixMilli(1000), Key: []byte{}, Value: []byte("\xff\x00x"), Headers: []ottlatest.Header{{Key: "h"}}},
+		ottlatest.Record{Partition: 2, Timestamp: time.UnixMilli(500), Key: []byte("a\nb")})
+	const want = `{"topic":"t","partition":2,"offset":0,"timestamp":1000,"key":"","value":{"base64":"/wB4"},"headers":[{"key":"h","value":null}]}
+{"topic":"t","partition":2,"offset":1,"timestamp":500,"key":"a\nb","value":null,"headers":[]}
+`
+	const read = "ottla console-consumer --topic t --json --from-beginning --exit-at-end -b "
+	expectResult(t, read+from.BootstrapServers(), 0, "^"+regexp.QuoteMeta(want)+"Processed")
+	expectWrite(t, "--json --topic t -b "+to.BootstrapServers(), want, 0, `^$`)
+	expectResult(t, read+to.BootstrapServers(), 0, "^"+regexp.QuoteMeta(want)+"Processed")
+}
+
+func TestJSONLinesLeaveOutAbortedRecords(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Topic("t", 1))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.BootstrapServers()), kgo.TransactionalID("x"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, err := range []error{
+		client.BeginTransaction(), client.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(), client.EndTransaction(t.Context(), kgo.TryAbort),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := "ottla console-consumer --topic t --json --from-beginning --exit-at-end -b " + c.BootstrapServers()
+	expectResult(t, read, 0, "total of 0 messages")
+	expectResult(t, read+" --isolation-level read_uncommitted", 0, "total of 1 messages")
+}
+
+func TestARecordGoesToThePartitionThatIsNamed(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Topic("t", 4))
+	flags := "--topic t -b " + c.BootstrapServers()
+	// The key k belongs in partition 0.
+	expectWrite(t, flags+" --json", `{"partition":1,"key":"k","value":"no topic"}
+{"topic":"t","partition":2,"key":"k","value":"same topic"}
+{"topic":"dead","partition":3,"key":"k","value":"other topic"}`, 0, `^$`)
+	expectWrite(t, flags+" --json --partition 3", `{"partition":1,"value":"flag"}`, 0, `^$`)
+	expectWrite(t, flags+" --partition 3", "text", 0, `^$`)
+	expectWrite(t, flags+" --partition 4", "lost", 1, `no partition 4, only 0 to 3`)
+	expectWrite(t, flags+" --partition -1", "lost", 1, `0 or more`)
+	expectWrite(t, flags+" --json --partition 3", "{\"value\":\"before\"}\n{\"vaule\":\"bad\"}\n{\"value\":\"after\"}", 1, `^line 2 `)
+	got := map[string]int{}
+	for _, r := range c.Records("t") {
+		got[string(r.Value)] = r.Partition
+	}
+	if want := "map[before:3 flag:3 no topic:1 other topic:0 same topic:2 text:3]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestARecordThatRetentionWouldDeleteIsRefused(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.User("shop", "secret"), ottlatest.Allow("shop", "Write", ottlatest.OnTopic("hidden")),
+		ottlatest.Topic("week", 1), ottlatest.Topic("hidden", 1),
+		ottlatest.TopicWith("table", 1, map[string]string{"cleanup.policy": "compact"}),
+		ottlatest.TopicWith("stamped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"}))
+	daysOld := func(days int) string {
+		return fmt.Sprintf(`{"key":"k","value":"v","timestamp":%d}`, time.Now().AddDate(0, 0, -days).UnixMilli())
+	}
+	flags := "--json -b " + c.BootstrapServers() + " --command-config "
+	admin := flags + c.ClientFile() + " --topic "
+	expectWrite(t, admin+"week", daysOld(6), 0, `^$`)
+	expectWrite(t, admin+"week", daysOld(8), 1, `older than retention.ms=604800000.*del\(.timestamp\)`)
+	expectWrite(t, admin+"created", daysOld(8), 1, `older than retention.ms`)
+	expectWrite(t, admin+"created-too", daysOld(6), 0, `^$`)
+	expectWrite(t, admin+"table", daysOld(8), 0, `^$`)
+	expectWrite(t, admin+"stamped", daysOld(8), 0, `^$`)
+	expectWrite(t, flags+loginFile(t, "shop", "secret")+" --topic hidden", daysOld(8), 0, `^$`)
+}
+
+func TestTheToolsTakeEachSpellingOfATime(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.TopicWith("t", 1, map[string]string{"retention.ms": "-1"}))
+	for i, at := range []time.Time{time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC), time.Now().Add(-time.Hour), time.Now()} {
+		c.Produce("t", ottlatest.Record{Timestamp: at, Value: fmt.Append(nil, i)})
+	}
+	at := " -b " + c.BootstrapServers()
+	const read, reset = "console-consumer --topic t ", "consumer-groups --reset-offsets --dry-run --group g --topic t "
+	for line, want := range map[string]string{
+		read + "--until 2020-01-02":                        `^0\nProcessed`,
+		read + "--since 1577923200000 --until PT30M":       `^1\n2\nProcessed`,
+		read + "--since 2020-01-01T12:00+01:00 --until 2h": `^1\nProcessed`,
+		read + "--tail 1 --until 30m":                      `^2\nProcessed`,
+		read + "--since 2h --until 2200-01-01":             `^2\n3\nProcessed`,
+		"get-offsets --topic t --time 2020-01-02":          `^t:0:1\n$`,
+		"get-offsets --topic t --time 30m":                 `^t:0:3\n$`,
+		reset + "--by-duration 2h":                         `g +t +0 +2\b`,
+		reset + "--to-datetime 2020-01-02":                 `g +t +0 +1\b`,
+		"health --wait PT1M --timeout 1d":                  `Healthy`,
+	} {
+		expectResult(t, "ottla "+line+at, 0, want)
+	}
+	expectResult(t, "ottla "+read+"--since 1h --until 2h"+at, 1, `not after --since`)
+	expectResult(t, "ottla "+read+"--since 1577923200"+at, 1, `in milliseconds`)
+}
