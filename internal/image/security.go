@@ -196,29 +196,33 @@ func (d *Delta) ACLs() (removed, added []*metadata.AccessControlEntryRecord) {
 	return removed, added
 }
 
-// RevokesLogins reports whether the delta removes a SCRAM credential or a delegation token of its base, or shortens
-// the lifetime of such a token.
-func (d *Delta) RevokesLogins() bool {
-	return (d.scram != nil && d.scram.revokes()) || (d.tokens != nil && d.tokens.revokes())
-}
+// RevokedLogins returns the users that lose a SCRAM credential of the delta's base, and the ids of its delegation
+// tokens that are removed or get a shorter lifetime.
+func (d *Delta) RevokedLogins() []string { return append(d.scram.revoked(), d.tokens.revoked()...) }
 
-func (d *scramDelta) revokes() bool {
-	for key := range d.changed {
-		_, existed := d.base.get(key)
+func (d *scramDelta) revoked() (users []string) {
+	if d == nil {
+		return nil
+	}
+	for _, key := range changedKeys(&d.tableDelta) {
+		before, existed := d.base.get(key)
 		if _, exists := d.get(key); existed && !exists {
-			return true
+			users = append(users, before.Name)
 		}
 	}
-	return false
+	return users
 }
 
-func (d *tokensDelta) revokes() bool {
-	for id := range d.changed {
+func (d *tokensDelta) revoked() (ids []string) {
+	if d == nil {
+		return nil
+	}
+	for _, id := range changedKeys(&d.tableDelta) {
 		before, existed := d.base.get(id)
 		after, exists := d.get(id)
 		if existed && (!exists || after.ExpirationTimestamp < before.ExpirationTimestamp || after.MaxTimestamp < before.MaxTimestamp) {
-			return true
+			ids = append(ids, id)
 		}
 	}
-	return false
+	return ids
 }

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -16,19 +17,19 @@ func TestOnlyARemovalOrAShorterLifetimeRevokesLogins(t *testing.T) {
 	base := replayAll(t, Empty, Provenance{}, user("alice"), token("a", 100))
 	for name, c := range map[string]struct {
 		record metadata.Record
-		want   bool
+		want   string
 	}{
-		"a new user":        {user("bob"), false},
-		"a new password":    {user("alice"), false},
-		"a deleted user":    {&metadata.RemoveUserScramCredentialRecord{Name: "alice", Mechanism: 1}, true},
-		"a new token":       {token("b", 1), false},
-		"a renewed token":   {token("a", 101), false},
-		"a shortened token": {token("a", 99), true},
-		"a removed token":   {&metadata.RemoveDelegationTokenRecord{TokenId: "a"}, true},
+		"a new user":        {user("bob"), ""},
+		"a new password":    {user("alice"), ""},
+		"a deleted user":    {&metadata.RemoveUserScramCredentialRecord{Name: "alice", Mechanism: 1}, "alice"},
+		"a new token":       {token("b", 1), ""},
+		"a renewed token":   {token("a", 101), ""},
+		"a shortened token": {token("a", 99), "a"},
+		"a removed token":   {&metadata.RemoveDelegationTokenRecord{TokenId: "a"}, "a"},
 	} {
 		d := NewDelta(base)
-		if err := d.Replay(c.record); err != nil || d.RevokesLogins() != c.want {
-			t.Errorf("%s: revokes is %t, and the error %v", name, d.RevokesLogins(), err)
+		if err := d.Replay(c.record); err != nil || strings.Join(d.RevokedLogins(), " ") != c.want {
+			t.Errorf("%s: revokes %q, with the error %v", name, d.RevokedLogins(), err)
 		}
 	}
 }

@@ -26,10 +26,12 @@ func (*revocationPublisher) Name() string { return "revocations" }
 func (*revocationPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
 // OnMetadataUpdate implements image.Publisher. The first delta has no removals, although a client may have logged
-// in by an earlier image. Later, a new user or a renewed token costs no look at the connections.
+// in by an earlier image.
 func (p *revocationPublisher) OnMetadataUpdate(d *image.Delta, _ *image.Image, _ image.Manifest) {
-	if !p.sawFirstImage || d.RevokesLogins() {
+	if !p.sawFirstImage {
 		p.n.server.CloseRevoked()
+	} else if revoked := d.RevokedLogins(); len(revoked) > 0 {
+		p.n.server.CloseRevokedLogins(revoked)
 	}
 	p.sawFirstImage = true
 }

@@ -1,19 +1,65 @@
 package server
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/security"
 )
 
 // A login outlives the check of its credential. So each connection keeps what it was admitted with,
-// and the node calls CloseRevoked after credentials have changed. Requests pay nothing for that.
+// and the node calls CloseRevoked or CloseRevokedLogins after credentials have changed. Requests pay nothing for that.
 
 // CloseRevoked closes the connections whose credential has been deleted, or whose certificate is no
 // longer trusted. Any goroutine may call it.
 func (s *Server) CloseRevoked() {
 	for _, conn := range s.connectionsOf(func(l *listener) bool { return l.security != nil }) {
 		conn.closeIfRevoked()
+	}
+}
+
+// CloseRevokedLogins is CloseRevoked for the connections that have logged in with some SCRAM users or token ids.
+func (s *Server) CloseRevokedLogins(credentials []string) {
+	var conns []*connection
+	s.mu.Lock()
+	for _, credential := range credentials {
+		conns = slices.AppendSeq(conns, maps.Keys(s.byCredential[credential]))
+	}
+	s.mu.Unlock()
+	sortByID(conns)
+	for _, conn := range conns {
+		conn.closeIfRevoked()
+	}
+}
+
+// storeGrant replaces a connection's grant, and lists the connection under its credential while it is open.
+func (s *Server) storeGrant(conn *connection, g *security.Grant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forgetLogin(conn)
+	conn.grant.Store(g)
+	credential := g.Identity.Credential
+	if _, isOpen := s.conns[conn]; !isOpen || credential == "" {
+		return
+	}
+	if s.byCredential[credential] == nil {
+		s.byCredential[credential] = map[*connection]struct{}{}
+	}
+	s.byCredential[credential][conn] = struct{}{}
+}
+
+// forgetLogin takes a connection out of byCredential. The caller holds mu.
+func (s *Server) forgetLogin(conn *connection) {
+	g := conn.grant.Load()
+	if g == nil {
+		return
+	}
+	credential := g.Identity.Credential
+	delete(s.byCredential[credential], conn)
+	if len(s.byCredential[credential]) == 0 {
+		delete(s.byCredential, credential)
 	}
 }
 
@@ -24,7 +70,7 @@ func (conn *connection) keepGrant(g *security.Grant) bool {
 		g.Chain = s.TLSState().PeerCertificates
 		g.Trusted = conn.login.trusted
 	}
-	conn.grant.Store(g)
+	conn.server.storeGrant(conn, g)
 	return !conn.closeIfRevoked()
 }
 

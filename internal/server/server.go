@@ -103,8 +103,9 @@ type Server struct {
 
 	consumerFetches, followerFetches requestTimes
 
-	conns    map[*connection]struct{}
-	lineages map[uuid.UUID][]*connection // by protocol.Lineage.Client
+	conns        map[*connection]struct{}
+	lineages     map[uuid.UUID][]*connection         // by protocol.Lineage.Client
+	byCredential map[string]map[*connection]struct{} // see sasl.Identity.Credential
 }
 
 // kindState is the state that all listeners of a Kind share, including those that open later.
@@ -134,6 +135,7 @@ func New(e env.Env, o Options) *Server {
 		env: e, opts: o, disconnects: newDisconnectLog(e),
 		consumerFetches: requestTimes{name: "FetchConsumer"}, followerFetches: requestTimes{name: "FetchFollower"},
 		conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, lineages: map[uuid.UUID][]*connection{},
+		byCredential: map[string]map[*connection]struct{}{},
 	}
 	s.ThrottledClients = budget.NewTally(e.Monotonic)
 	s.initLimits()
@@ -329,4 +331,5 @@ func (s *Server) forget(conn *connection) {
 	defer s.mu.Unlock()
 	delete(s.conns, conn)
 	s.leaveLineage(conn)
+	s.forgetLogin(conn)
 }

@@ -26,6 +26,8 @@ type Identity struct {
 	// Recheck says why the credential has been revoked since the login. It is nil unless the metadata
 	// holds the credential. Any goroutine may call it.
 	Recheck func() error
+	// Credential is the SCRAM user or the token id that Recheck looks up.
+	Credential string
 }
 
 // ServerStep takes the next message of a client. It returns the reply, nil if there is none, and the

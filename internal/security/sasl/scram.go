@@ -113,7 +113,7 @@ func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
 	if !ok || c.Iterations < minIterations {
 		return scram.StoredCredentials{}, fmt.Errorf("user %.100q has no credential for this mechanism", name)
 	}
-	x.id.User = name
+	x.id.User, x.id.Credential = name, name
 	x.id.Recheck = recheckUser(x.credentials, x.number, name)
 	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
 }
@@ -125,6 +125,7 @@ func (x *scramExchange) lookupToken(id string) (scram.StoredCredentials, error) 
 		return scram.StoredCredentials{}, errors.New("the delegation token is unknown or has expired")
 	}
 	x.id.User, x.id.Expires = token.Owner, token.Expires
+	x.id.Credential = id
 	x.id.Recheck = recheckToken(x.credentials, id, token.Expires)
 	holder, err := x.hash.NewClientUnprepped(id, base64.StdEncoding.EncodeToString(token.HMAC), "")
 	if err != nil {
