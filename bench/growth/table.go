@@ -20,8 +20,8 @@ const (
 // meanwhile.
 var floors = cost{cpuSeconds: 0.005, allocations: 1000, allocatedBytes: 256 << 10, writtenBytes: 16 << 10}
 
-// writeFloor replaces the floor of an operation's writes, because the metadata log now and then grows by 1 MiB of zeros.
-const writeFloor = 128 << 10
+// writeFloor replaces the floor of an operation's writes, because each node's metadata log now and then grows by 1 MiB of zeros.
+const writeFloor = 512 << 10
 
 func (c cost) plus(factor float64, other cost) cost {
 	for i := range c {
