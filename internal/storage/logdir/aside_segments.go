@@ -158,6 +158,7 @@ func (m *Manager) spareAsideSegments(path string) (isSpared bool, err error) {
 
 func (m *Manager) keepAsStray(path string) {
 	stray := strings.TrimSuffix(path, layout.DeleteDirSuffix) + layout.StrayDirSuffix
+	defer m.strays.noteRename(stray)
 	if err := errors.Join(m.fsys.Rename(path, stray), m.fsys.SyncDir(filepath.Dir(path))); err != nil {
 		m.env.Logger().Warn("Cannot rename a directory with segments that were set aside; the next start will retry", "dir", path, "error", err)
 		return

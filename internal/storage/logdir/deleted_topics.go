@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -28,6 +30,20 @@ func (m *Manager) DeleteLogsOf(deleted map[uuid.UUID]bool) error {
 	return errors.Join(errs...)
 }
 
+// strayListing spares a broker without stray logs a listing of all its logs for each deleted topic.
+type strayListing struct {
+	renames atomic.Int64 // of directories to stray logs
+	// emptyAt is renames+1 as of the start of the last listing that has found no stray log, or 0.
+	emptyAt atomic.Int64
+}
+
+// noteRename must follow each rename that may make a stray log once the first image has been applied.
+func (s *strayListing) noteRename(to string) {
+	if strings.HasSuffix(to, layout.StrayDirSuffix) {
+		s.renames.Add(1)
+	}
+}
+
 // DeleteStraysOf deletes the stray logs of deleted topics. It lists the log directories, and so does that in a job.
 // A stray log without a topic id stays, such as the records that a failback has set aside.
 func (m *Manager) DeleteStraysOf(deleted map[uuid.UUID]bool) {
@@ -35,11 +51,20 @@ func (m *Manager) DeleteStraysOf(deleted map[uuid.UUID]bool) {
 		return
 	}
 	m.env.Go("delete-stray-logs", func() {
+		now, isEmpty := m.strays.renames.Load()+1, true
+		if m.strays.emptyAt.Load() == now {
+			return
+		}
 		for _, d := range m.online() {
-			entries, _ := m.fsys.ReadDir(d.Path) // its logs report a failed directory
-			for _, name := range layout.Strays(entries) {
+			entries, err := m.fsys.ReadDir(d.Path) // its logs report a failed directory
+			names := layout.Strays(entries)
+			isEmpty = isEmpty && err == nil && len(names) == 0
+			for _, name := range names {
 				m.deleteStrayIf(filepath.Join(d.Path, name), deleted)
 			}
+		}
+		if isEmpty {
+			m.strays.emptyAt.Store(now)
 		}
 	})
 }

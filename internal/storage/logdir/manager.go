@@ -110,6 +110,7 @@ type Manager struct {
 
 	recent recent.Pool
 	aside  asideWatch
+	strays strayListing
 	// Stalls measures how long appends wait for each directory.
 	Stalls *stall.Monitor
 	// JournalStats counts the work of the directories' journals.

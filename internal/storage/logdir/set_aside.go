@@ -98,6 +98,7 @@ func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 		return m.retire(e, layout.DeleteDirSuffix, reason)
 	}
 	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, topicID, layout.StrayDirSuffix))
+	defer m.strays.noteRename(path)
 	if err := e.log.Close(); err != nil {
 		return err
 	}
@@ -115,6 +116,7 @@ func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 func (m *Manager) retire(e *entry, suffix, reason string) error {
 	tp := e.log.TopicPartition()
 	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix))
+	defer m.strays.noteRename(path)
 	if err := e.log.MoveTo(path); err != nil {
 		return err
 	}
@@ -161,6 +163,7 @@ func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, 
 	}
 	name := layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix)
 	path := filepath.Join(old.dir.Path, name)
+	defer m.strays.noteRename(path)
 	if err := errors.Join(m.fsys.Rename(old.path, path), m.fsys.SyncDir(old.dir.Path)); err != nil {
 		m.fail(old.dir, err)
 		return ""
