@@ -82,12 +82,8 @@ func (r *run) stopToSet(settings ...string) {
 
 // startRow is a start after a clean shutdown, until ready has returned.
 func (r *run) startRow(ready func()) {
-	const name = "a start"
-	if !r.rows.MatchString(name) {
-		return
-	}
 	r.stop(syscall.SIGTERM)
-	r.operation(name, func() {
+	r.build("a start", func() {
 		r.start()
 		ready()
 	})

@@ -26,7 +26,7 @@
 // and the nodes are quiet again. A cost below a small floor (table.go) counts as that floor, so that no ratio rests on noise.
 //
 // A dimension with a row past its limit runs once more on new clusters, and the lower cost of each size counts. An exception
-// is a row whose cost follows from Kafka's formats. The table gives its reason, and it has the limit of an operation.
+// is a row whose cost follows from Kafka's formats. The table gives its reason and its own limit.
 package main
 
 import (

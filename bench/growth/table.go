@@ -44,6 +44,8 @@ const (
 	// appendLimit is an operation's limit on allocated bytes. A short slice doubles, but a long one grows by a quarter, so
 	// it allocates up to 2.5 times as much for each element.
 	appendLimit = 25
+	// reopeningLimit is for a row that only at the larger size has more files than a node keeps open.
+	reopeningLimit = 50
 )
 
 // rule is a row's name, and how it is judged.
@@ -63,7 +65,7 @@ type row struct {
 
 func (r row) ratio(part int) float64 {
 	floor := floors[part]
-	if part == writtenBytes && r.limit == operationLimit {
+	if part == writtenBytes && r.limit >= operationLimit {
 		floor = writeFloor
 	}
 	return max(r.large[part], floor) / max(r.small[part], floor)
