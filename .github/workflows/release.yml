@@ -26,9 +26,10 @@ jobs:
           - suites
           - stores containers browser zones
           - grid
+          - growth
           - publish
     runs-on: ubuntu-24.04
-    continue-on-error: ${{ matrix.steps == 'grid' }} # it compares times, which a shared runner disturbs
+    continue-on-error: ${{ matrix.steps == 'grid' || matrix.steps == 'growth' }} # they compare times, which a shared runner disturbs
     timeout-minutes: 180
     container:
       image: golang:1.26-bookworm
