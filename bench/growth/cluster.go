@@ -80,6 +80,11 @@ func (r *run) stopToSet(settings ...string) {
 	must(r.cluster.Brokers[0].Configure(r.cluster.Kind, settings...))
 }
 
+// limitOpenFiles lets the first node, from its next start, keep too few files open for either size.
+func (r *run) limitOpenFiles() {
+	r.cluster.Brokers[0].Under = []string{"sh", "-c", `ulimit -n 1024 && exec "$@"`, "sh"}
+}
+
 // startRow is a start after a clean shutdown, until ready has returned.
 func (r *run) startRow(ready func()) {
 	r.stop(syscall.SIGTERM)

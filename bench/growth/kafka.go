@@ -16,12 +16,16 @@ const kafkaShare = 0.5
 var besideKafka = []dimension{
 	{"partitions", 3000, func(r *run) {
 		r.launch(2, cleanerSettings...)
-		r.createTopic(wide, r.n)
+		create := func() {
+			r.createTopic(wide, r.n, rollEachWrite)
+			r.awaitOffsets(wide, r.n, latest, 0) // Kafka creates the logs in any order
+		}
+		create()
 		r.write(r.first(), 0, r.n, wide)
 		r.warm("a throttled move of 3,000 partitions, and back", 1, func() {}, r.moveThrottled)
 		r.deleteWide()
-		r.warm("delete a compacted topic of 3,000 partitions", 1, func() {
-			r.createTopic(wide, r.n, rollEachWrite)
+		r.warm("delete a compacted topic of 3,000 partitions", 0, func() { // 15,000 logs have been deleted so far
+			create()
 			r.dirtyAll()
 			r.compactAll()
 		}, r.deleteWide)
@@ -66,13 +70,16 @@ func (r *run) idleLoad() float64 {
 }
 
 // compareWithKafka runs one system after the other, because Kafka's idle brokers would take a share of the cores.
-func (b *bench) compareWithKafka() error {
+func (b *bench) compareWithKafka(selected []dimension) error {
 	if *kafkaLibs == "" {
 		return errors.New("set KAFKA_LIBS or -kafka-libs: export KAFKA_LIBS=$(test/interop/libs.sh)")
 	}
+	if len(selected) == 0 {
+		return errors.New("-run selects no row; -kafka has the dimensions partitions and topics")
+	}
 	var problems []error
 	fmt.Printf("%-56s %8s %8s %6s\n", "CPU time, s", "Ottla", "Kafka", "Ratio")
-	for _, d := range besideKafka {
+	for _, d := range selected {
 		ours, errOurs := b.runAt(b.ottla, d, d.size)
 		theirs, errTheirs := b.runAt(beside.Kafka(b.dir, *kafkaLibs), d, d.size)
 		problems = append(problems, errOurs, errTheirs)

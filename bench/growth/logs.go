@@ -28,12 +28,14 @@ func segments(r *run) {
 	r.exception("a lookup by time", "Timestamps need not rise, and a time index covers one segment, so a lookup asks each earlier segment.",
 		changesPerRound, func(i int) { get(r.listOffset(r.first(), long, 0, timestampOf(r.n-1-i))) })
 	r.change("a roll", func(i int) { r.write(r.first(), r.n+i, 1, long) })
-	r.warmConsumerRow(r.n, long)
+	r.pastOpenFiles(exception, "one consumer of all", "Each segment has three files, and only at the smaller size do they all stay open.",
+		func() { r.consume(r.n, long) })
 	r.pageRows("/topics/long/0")
 	r.monitoringRows()
 	r.checkRow()
+	r.limitOpenFiles()
 	r.startRow(func() { r.awaitOffset(long, 0, latest, int64(r.n)) })
-	r.operation("one consumer of all after the start", func() { r.consume(r.n, long) })
+	r.operation("one consumer of all, with few open files", func() { r.consume(r.n, long) })
 	r.change("delete the oldest record", func(i int) { r.deleteRecords(long, i+1) })
 	r.stopToSet("log.retention.check.interval.ms=200")
 	r.start()

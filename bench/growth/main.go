@@ -22,11 +22,14 @@
 // A row has four costs, and none is wall time: the CPU time of the nodes and the tools, from the kernel's clock of each
 // process; the nodes' allocations, and their bytes; and the bytes that the nodes and the tools pass to write(2), which
 // includes their logs and output. This program's own clients do not count, nor does a mirror's source or an object store.
-// A row lasts until its result is visible
-// and the nodes are quiet again. A cost below a small floor (table.go) counts as that floor, so that no ratio rests on noise.
+// A row lasts until its result is visible and the nodes are quiet again. A cost below a small floor (table.go) counts as
+// that floor, so that no ratio rests on noise.
 //
-// A dimension with a row past its limit runs once more on new clusters, and the lower cost of each size counts. An exception
-// is a row whose cost follows from Kafka's formats. The table gives its reason and its own limit.
+// A dimension with a row past its limit runs again on new clusters, because a machine's speed drifts between the two sizes.
+// The row fails only if it is past its limit in each of three trials.
+//
+// An exception is a row whose cost follows from Kafka's formats. A weakness is one that does not, and has yet to be
+// fixed. The table gives the reason and the higher limit of each.
 package main
 
 import (
@@ -51,7 +54,7 @@ var (
 	selection  = flag.String("run", "", "DIMENSIONS or DIMENSIONS/ROWS, each a regular expression")
 	withKafka  = flag.Bool("kafka", false, "compare three rows at the larger size with Kafka, instead of the sizes")
 	kafkaLibs  = flag.String("kafka-libs", os.Getenv("KAFKA_LIBS"), "directory with the jars of Apache Kafka 4.4.0")
-	repeats    = flag.Int("repeats", 1, "how often a dimension with a row past its limit runs again")
+	repeats    = flag.Int("repeats", 2, "how often a dimension with a row past its limit runs again")
 	patience   = flag.Duration("patience", 5*time.Minute, "when a dimension has failed at one size")
 	profileDir = flag.String("profile", "", "a directory for a CPU profile of node 1 in the first seconds of each selected row, at the larger size")
 )
@@ -134,10 +137,13 @@ func measureAll() error {
 	if err := errors.Join(os.Unsetenv("KAFKA_LIBS"), os.Setenv("GODEBUG", "memprofilerate=0")); err != nil {
 		return err
 	}
-	if *withKafka {
-		return b.compareWithKafka()
+	selected := func(all []dimension) []dimension {
+		return slices.DeleteFunc(slices.Clone(all), func(d dimension) bool { return !names.MatchString(d.name) })
 	}
-	return b.compareSizes(slices.DeleteFunc(slices.Clone(dimensions), func(d dimension) bool { return !names.MatchString(d.name) }))
+	if *withKafka {
+		return b.compareWithKafka(selected(besideKafka))
+	}
+	return b.compareSizes(selected(dimensions))
 }
 
 // compareSizes prints the table. A dimension that fails does not stop the others.
@@ -152,7 +158,9 @@ func (b *bench) compareSizes(selected []dimension) error {
 			var again []row
 			again, err = b.measure(d)
 			for i := range min(len(rows), len(again)) {
-				rows[i].small, rows[i].large = lowest(rows[i].small, again[i].small), lowest(rows[i].large, again[i].large)
+				if rows[i].isPastLimit() {
+					rows[i] = again[i]
+				}
 			}
 		}
 		printRows(d, rows)

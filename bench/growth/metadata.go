@@ -23,13 +23,16 @@ func topics(r *run) {
 	r.operation("a broker setting that all logs take", func() { r.changeLogDefault(0) })
 	r.build("a write to each", func() { r.write(r.first(), 0, 1, all...) })
 	r.change("a write to one", func(i int) { r.write(r.first(), i, 1, all[0]) })
-	r.warmConsumerRow(r.n, all...)
+	const manyFetches = "A response keeps a file open for each partition, so it has only some, and each Fetch visits all partitions."
+	consumeAll := func() { r.consume(r.n, all...) }
+	r.pastOpenFiles(weakness, "one consumer of all", manyFetches, consumeAll)
 	r.toolRow("topics --describe")
 	r.toolRow("log-dirs --describe")
 	r.pageRows("/overview", "/topics")
 	r.monitoringRows()
+	r.limitOpenFiles()
 	r.startRow(awaitAll)
-	r.operation("one consumer of all after the start", func() { r.consume(r.n, all...) })
+	r.pastOpenFiles(weakness, "one consumer of all, with few open files", manyFetches, consumeAll)
 	r.operation("delete all", func() {
 		r.deleteTopics(all...)
 		r.awaitFiles(r.cluster.Brokers[0].Data+"/t-*", 0)

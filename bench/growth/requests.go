@@ -194,12 +194,6 @@ func (r *run) consume(records int, topics ...string) {
 	}
 }
 
-// warmConsumerRow reads records that the node has just written. A consumer after a start has the limit of an operation.
-func (r *run) warmConsumerRow(records int, topics ...string) {
-	const why = "Each segment has three files. At the smaller size they all stay open, and at the larger one each read opens its own again."
-	r.record(rule{name: "one consumer of all", limit: reopeningLimit, count: 1, why: why}, 1, func() { r.consume(records, topics...) })
-}
-
 // reassign moves some partitions of a topic to a broker, and waits until that leads them.
 func (r *run) reassign(topic string, partitions int, broker int32) {
 	var moves kadm.AlterPartitionAssignmentsReq

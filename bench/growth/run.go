@@ -120,7 +120,12 @@ func (r *run) change(name string, work func(i int)) {
 // exception is a small change whose cost must grow with the state, because of Kafka's formats.
 // A round has count of them.
 func (r *run) exception(name, why string, count int, work func(i int)) {
-	r.repeat(rule{name: name, limit: operationLimit, count: count, why: why}, work)
+	r.repeat(rule{name: name, limit: operationLimit, count: count, kind: exception, why: why}, work)
+}
+
+// pastOpenFiles is an operation that is known to cost more than its share where a node has more files than it keeps open.
+func (r *run) pastOpenFiles(kind, name, why string, work func()) {
+	r.record(rule{name: name, limit: openFilesLimit, count: 1, kind: kind, why: why}, 1, work)
 }
 
 func (r *run) repeat(rule rule, work func(i int)) {

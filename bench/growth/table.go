@@ -44,16 +44,20 @@ const (
 	// appendLimit is an operation's limit on allocated bytes. A short slice doubles, but a long one grows by a quarter, so
 	// it allocates up to 2.5 times as much for each element.
 	appendLimit = 25
-	// reopeningLimit is for a row that only at the larger size has more files than a node keeps open.
-	reopeningLimit = 50
+	// openFilesLimit is for a row that has more files than a node keeps open.
+	openFilesLimit = 50
 )
+
+// The kinds of rows that have a higher limit. An exception follows from Kafka's formats, and a weakness does not.
+const exception, weakness = "Exception", "Weakness"
 
 // rule is a row's name, and how it is judged.
 type rule struct {
 	name  string
 	limit float64
-	count int    // of the repetitions in its cost
-	why   string // the reason for an exception
+	count int // of the repetitions in its cost
+	// kind and why are set for a row with a higher limit.
+	kind, why string
 }
 
 // row is a line of the table.
@@ -91,11 +95,9 @@ func printRows(d dimension, rows []row) {
 		cell := func(part int, scale float64) string {
 			return fmt.Sprintf("%s %5.1fx", number(r.large[part]*scale/float64(r.count)), r.ratio(part))
 		}
-		verdict := ""
+		verdict := strings.ToLower(r.kind)
 		if r.isPastLimit() {
 			verdict = "PAST THE LIMIT"
-		} else if r.why != "" {
-			verdict = "exception"
 		}
 		fmt.Printf(lineFormat, "  "+r.name, fmt.Sprint(r.limit),
 			cell(cpuSeconds, 1e3), cell(allocations, 1), cell(allocatedBytes, 1e-3), cell(writtenBytes, 1e-3), verdict)
@@ -109,13 +111,13 @@ func number(v float64) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// printVerdict names the exceptions, and fails if a row is past its limit.
+// printVerdict names the exceptions and the weaknesses, and fails if a row is past its limit.
 func printVerdict(rows []row) error {
 	var past []string
 	fmt.Println()
 	for _, r := range rows {
 		if r.why != "" {
-			fmt.Printf("Exception: %s/%s. %s\n", r.dimension, r.name, r.why)
+			fmt.Printf("%s: %s/%s. %s\n", r.kind, r.dimension, r.name, r.why)
 		}
 		if r.isPastLimit() {
 			past = append(past, r.dimension+"/"+r.name)
