@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/unmirrored"
 	. "github.com/ottla-io/ottla/internal/sim"
 	. "github.com/ottla-io/ottla/test/simtest"
 )
@@ -85,7 +86,7 @@ func walkDamage(t *testing.T, seed uint64, rand *envsim.Rand) {
 
 // walkCompactedPair writes and deletes large and small values while one of two replicas is away, and may
 // elect that one uncleanly. A returning replica has room for twice the leader's log, however large its own is. It must
-// rejoin, with a compaction history that lies within its log.
+// rejoin, with a compaction history that lies within its log. Only records that the election has lost may need more room.
 func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 	r := newDiskRun(t, seed, nil, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 0, 2000)), "log.segment.delete.delay.ms=10")
 	pair := r.createPair(slices.Concat(EagerCompaction[:3], []string{"min.cleanable.dirty.ratio=0"})...)
@@ -102,9 +103,12 @@ func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 		write()
 		i := rand.IntN(2)
 		away, stays := pair[i], pair[1-i]
+		awayEnd := r.logOf(away).EndOffset()
 		r.must(r.Shutdown(away))
 		write()
+		var lostBytes int64
 		if rand.Chance(0.3) {
+			lostBytes = unmirrored.Bytes(r.logOf(stays), awayEnd)
 			r.must(r.Shutdown(stays))
 			r.Restart(away)
 			r.await("the restart", func() bool { return away.Running })
@@ -114,8 +118,7 @@ func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 			away, stays, wasUnclean = stays, away, true
 		}
 		r.Restart(away)
-		LeaveFree(r.t, TestReserve*5/4+2*r.logOf(stays).Size(), away)
-		r.awaitInSync()
+		r.rejoinWithRoom(away, stays, lostBytes)
 		LeaveFree(r.t, 1<<30, away)
 		for _, m := range pair {
 			log := r.logOf(m)
@@ -125,6 +128,20 @@ func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 			r.must(r.compareTables())
 		}
 	}
+}
+
+// rejoinWithRoom waits for a replica that has room for twice its leader's log. It may have the last copy of records
+// that the leader has lost. If those don't fit into that room, it must keep them and say so, and rejoin once they fit.
+func (r *diskRun) rejoinWithRoom(m, leader *Member, lostBytes int64) {
+	r.t.Helper()
+	room := TestReserve/4 + 2*r.logOf(leader).Size()
+	LeaveFree(r.t, TestReserve+room, m)
+	if lostBytes > room {
+		r.await("a blocked truncation", func() bool { return r.AllRunning() && r.active(condition.TruncationBlocked) > 0 })
+		r.expect(r.logOf(m).EndOffset() > r.logOf(leader).EndOffset(), "%s has truncated records that it could not set aside", m.Name)
+		LeaveFree(r.t, TestReserve+room+lostBytes, m)
+	}
+	r.awaitInSync()
 }
 
 // walkRetention cuts brokers from the controller, and removes a topic's retention limit before any record has
