@@ -80,6 +80,38 @@ func TestOnlyANewVoteRestartsTheTimeout(t *testing.T) {
 	}
 }
 
+// slowDiskEnv is a machine on which each durable change of the directory takes a minute.
+type slowDiskEnv struct{ *machine }
+
+type slowDirectory struct {
+	env.FS
+	clock *time.Duration
+}
+
+func (e slowDiskEnv) FS() env.FS { return slowDirectory{e.disk, &e.clock} }
+
+func (d slowDirectory) SyncDir(name string) error {
+	*d.clock += time.Minute
+	return d.FS.SyncDir(name)
+}
+
+// A candidate asks for votes only after it has stored its own, so that write must use up none of its timeout.
+func TestCandidatesTimeoutBeginsAfterItsWrite(t *testing.T) {
+	s := newScene(t, 3, 0)
+	s.timeOut(1)
+	candidate := s.nodes[1]
+	candidate.q.env = slowDiskEnv{candidate}
+	before := candidate.clock
+	s.carry(1, 2)
+	s.expectRole(1, "Candidate")
+	if candidate.clock == before {
+		t.Fatal("inconclusive: the write took no time")
+	}
+	if left := candidate.q.state.(*candidateState).timer.deadline - candidate.clock; left < candidate.cfg.ElectionTimeout {
+		t.Errorf("the voters have %v to respond, want at least %v", left, candidate.cfg.ElectionTimeout)
+	}
+}
+
 func TestVoterStandsByItsSecondCandidate(t *testing.T) {
 	rival := ballot{candidate: 2, epoch: 2, isPreVote: true}
 	afterSecondVote := func() *scene {
