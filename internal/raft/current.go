@@ -46,7 +46,7 @@ func (q *Quorum) IsCurrent(offset int64) bool {
 		latest = &leaderReport{highWatermark: v.highWatermark, at: now, notBefore: now}
 	}
 	oldest := now - q.cfg.FetchTimeout
-	if latest.isReachedAt(offset) && latest.at >= oldest {
+	if latest.isReachedAt(offset) && latest.notBefore >= oldest {
 		return true
 	}
 	return q.listenerLag.isWithin(oldest, offset, v.leader, latest)

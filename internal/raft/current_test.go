@@ -53,6 +53,10 @@ func TestAListenerIsNotCurrentByOldReports(t *testing.T) {
 			f.view.Store(&view{leader: LeaderAndEpoch{LeaderID: 3, Epoch: 2}})
 			f.noteLeaderReport(500)
 		},
+		"the response that has waited is the latest": func(f reportedFollower) {
+			f.w.RunFor(time.Minute)
+			f.noteLeaderReport(applied + 1)
+		},
 		"a response has waited for a frozen process": func(f reportedFollower) {
 			f.w.RunFor(time.Minute)
 			f.noteLeaderReport(applied + 1)
