@@ -109,7 +109,7 @@ func New(e env.Env, queue env.Queue, host Host, o Options) *Cleaner {
 	return &Cleaner{
 		env: e, queue: queue, host: host, opts: o, busy: map[*storage.Log]struct{}{},
 		uncleanable: map[*storage.Log]struct{}{}, postponed: map[*storage.Log]time.Duration{}, waiting: map[int]env.Timer{},
-		fullDisks: fullDisks{failures: map[*storage.Log]int{}},
+		fullDisks: fullDisks{failures: map[*storage.Log]ownFailures{}},
 	}
 }
 
