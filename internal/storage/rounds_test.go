@@ -249,7 +249,13 @@ func TestANewLogDoesNotWaitForALateCheckpoint(t *testing.T) {
 
 func TestARoundOfMovesWritesEachCheckpointOnce(t *testing.T) {
 	w := newWideTopic(t, nil, nil)
-	for _, l := range w.logs {
+	w.do(func() { w.move(w.logs[0]) })
+	w.w.RunFor(10 * time.Millisecond)
+	if got := w.entries("/b/" + layout.HighWatermarkCheckpoint)[w.logs[0].TopicPartition()]; got != wideRecords {
+		t.Errorf("after the first move, the checkpoint has high watermark %d", got)
+	}
+	w.resetCounts()
+	for _, l := range w.logs[1:] {
 		w.do(func() { w.move(l) })
 	}
 	if l := w.Log(w.logs[0].TopicPartition()); l.CheckpointedRecoveryPoint() > 0 {

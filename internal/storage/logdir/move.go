@@ -187,12 +187,22 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 	return l, nil
 }
 
-// checkpointMove has the checkpoints of both directories rewritten after the round of moves. Only a start offset that
-// the segments do not show cannot wait that long, because a crash would bring deleted records back.
+// checkpointMove has the checkpoints of both directories rewritten after the round of moves. A start offset that the
+// segments do not show cannot wait that long, because a crash would bring deleted records back. The first move of a round
+// also writes its high watermark at once. Without it, a leader serves nothing after a crash until its followers return.
 func (m *Manager) checkpointMove(l *storage.Log, from, to *directory) {
+	isFirst := !m.isInRound(to)
 	for _, f := range offsetFiles {
 		m.checkpointLater(from, f.name)
 		m.checkpointLater(to, f.name)
+	}
+	if isFirst {
+		m.queue.Post("high watermark after a move", m.onDirectories(func(d *directory) error {
+			if d != to {
+				return nil
+			}
+			return m.writeHighWatermarks(d)
+		}))
 	}
 	start := l.StartOffset()
 	if l.Config().Tier == nil && start == l.Segments()[0].Base {
