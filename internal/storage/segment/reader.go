@@ -32,9 +32,12 @@ func (s Reader) Scan(position, end int64, fn func(header record.Batch, position 
 // Locate finds the first batch that ends at or above offset, within the first size bytes. It
 // returns the batch's file position and base offset.
 func (s Reader) Locate(offset, size int64) (position int64, base int64, found bool, err error) {
-	from, err := s.VerifiedPosition(s.Offsets.LookupAs(s.class, offset))
-	if err != nil {
-		return 0, 0, false, err
+	var from int64
+	// The first batch needs no index, whose file may be closed. For an empty segment, only the index shows lost batches.
+	if offset > s.Base || size == 0 {
+		if from, err = s.VerifiedPosition(s.Offsets.LookupAs(s.class, offset)); err != nil {
+			return 0, 0, false, err
+		}
 	}
 	err = s.Scan(from, size, func(h record.Batch, p int64) bool {
 		if h.LastOffset() < offset {
