@@ -48,12 +48,13 @@ func TestTieredStoreOutages(t *testing.T) {
 		}
 		eachLayout(t, func(r *tierRun) {
 			r.Bucket().Outage = outage
-			local, puts, records, began := r.ListOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object put"), r.Replayed, r.Now()
+			// Each attempt at an upload ends at its check of the store, and so before it writes any metadata.
+			local, checks, records, began := r.ListOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object get"), r.Replayed, r.Now()
 			r.Fill(2, 100)
 			r.ReadReplica(r.Leading(), local)
-			puts = r.Counted("object put") - puts
-			r.Expect(puts > 3 && puts < 6+int((r.Now()-began)/(1600*time.Millisecond)), "%d attempts in %v", puts, r.Now()-began)
-			r.Expect(r.Replayed == records+1, "the retries wrote %d records", r.Replayed-records)
+			checks = r.Counted("object get") - checks
+			r.Expect(checks > 3 && checks < 6+int((r.Now()-began)/(1600*time.Millisecond)), "%d attempts in %v", checks, r.Now()-began)
+			r.Expect(r.Replayed == records, "the retries wrote %d records", r.Replayed-records)
 			got := r.Fetch(r.Leading(), 0).ErrorCode
 			r.Expect(got == want.Code, "%s: a remote read gets %v", cause, kerr.FromCode(got))
 			r.Expect(r.failures(tiered.Copy, cause) > 3 && r.failures(tiered.Fetch, cause) == 1, "the failures are not counted as %s", cause)
