@@ -20,11 +20,13 @@ var besideKafka = []dimension{
 			r.createTopic(wide, r.n, rollEachWrite)
 			r.awaitOffsets(wide, r.n, latest, 0) // Kafka creates the logs in any order
 		}
+		r.n /= 2 // Kafka takes over a minute for each move of 3,000
 		create()
 		r.write(r.first(), 0, r.n, wide)
-		r.warm("a throttled move of 3,000 partitions, and back", 1, func() {}, r.moveThrottled)
+		r.warm("a throttled move of 1,500 partitions, and back", 1, func() {}, r.moveThrottled)
 		r.deleteWide()
-		r.warm("delete a compacted topic of 3,000 partitions", 0, func() { // 15,000 logs have been deleted so far
+		r.n *= 2
+		r.warm("delete a compacted topic of 3,000 partitions", 0, func() { // 7,500 logs have been deleted so far
 			create()
 			r.dirtyAll()
 			r.compactAll()

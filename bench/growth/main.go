@@ -55,7 +55,7 @@ var (
 	withKafka  = flag.Bool("kafka", false, "compare three rows at the larger size with Kafka, instead of the sizes")
 	kafkaLibs  = flag.String("kafka-libs", os.Getenv("KAFKA_LIBS"), "directory with the jars of Apache Kafka 4.4.0")
 	repeats    = flag.Int("repeats", 2, "how often a dimension with a row past its limit runs again")
-	patience   = flag.Duration("patience", 5*time.Minute, "when a dimension has failed at one size")
+	patience   = flag.Duration("patience", 10*time.Minute, "when a dimension has failed at one size")
 	profileDir = flag.String("profile", "", "a directory for a CPU profile of node 1 in the first seconds of each selected row, at the larger size")
 )
 

@@ -23,7 +23,7 @@ func topics(r *run) {
 	r.operation("a broker setting that all logs take", func() { r.changeLogDefault(0) })
 	r.build("a write to each", func() { r.write(r.first(), 0, 1, all...) })
 	r.change("a write to one", func(i int) { r.write(r.first(), i, 1, all[0]) })
-	const manyFetches = "A response keeps a file open for each partition, so it has only some, and each Fetch visits all partitions."
+	const manyFetches = "Each read opens a file again. A response also keeps those files open, so it has only some partitions, and each Fetch visits all."
 	consumeAll := func() { r.consume(r.n, all...) }
 	r.pastOpenFiles(weakness, "one consumer of all", manyFetches, consumeAll)
 	r.toolRow("topics --describe")
