@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
 func TestANewImageWakesWorkThatWaitsForSettings(t *testing.T) {
@@ -27,5 +29,40 @@ func TestANewImageWakesWorkThatWaitsForSettings(t *testing.T) {
 	w.w.RunFor(300 * time.Millisecond)
 	if passes, start := w.CleanerStats().Passes, w.logs[0].StartOffset(); passes == 0 || start == 0 {
 		t.Errorf("by current settings: %d passes, and log start offset %d", passes, start)
+	}
+}
+
+// Producers are refused anyway, and any log's pass might be the one that frees space.
+func TestOnAFullDiskALogWaitsOnlyAfterItsOwnFailure(t *testing.T) {
+	const reserve = 1 << 20
+	w := newWideTopic(t, compactPolicy, nil)
+	w.node.Kill()
+	w.node = w.node.Restart()
+	var volumes *space.Monitor
+	w.open(func(o *logdir.ManagerOptions) {
+		volumes = space.NewMonitor(w.node, space.Options{Reserve: reserve})
+		volumes.Add("/a", "/a")
+		volumes.Add("/b", "/b")
+		o.Space = volumes
+	})
+	faults := w.node.Disk().Faults()
+	faults.Capacity = 1 << 40
+	w.node.Disk().SetFaults(faults)
+	total, free, err := w.node.FS().Usage("/a")
+	w.must(err)
+	faults.Capacity = total - free + reserve/8
+	w.node.Disk().SetFaults(faults)
+	w.do(func() {
+		volumes.Volume("/a").NoteFreed()
+		w.Configure("t", widePartitions, w.settings)
+	})
+	w.w.RunFor(20 * time.Second)
+	first := w.CleanerStats()
+	if keysOfAll := int64(widePartitions * (wideRecords - 1) * record.BatchHeaderSize); first.Passes > 0 || first.Bytes < keysOfAll {
+		t.Fatalf("the cleaner has read %d bytes and ended %d passes, although each log should have failed once", first.Bytes, first.Passes)
+	}
+	w.w.RunFor(8 * time.Second)
+	if now := w.CleanerStats(); now.Bytes != first.Bytes {
+		t.Errorf("the cleaner has read %d more bytes without a rest", now.Bytes-first.Bytes)
 	}
 }
