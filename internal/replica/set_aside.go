@@ -111,7 +111,9 @@ func (p *Partition) setAside(c *unmirrored.Copy) (dir string, err error) {
 	if err := p.CheckSpaceToSetAside(c.Log, c.From); err != nil {
 		return "", err
 	}
-	return c.Run()
+	dir, err = c.Run()
+	p.m.logs.NoteStray(dir)
+	return dir, err
 }
 
 // CheckSpaceToSetAside returns an error if a copy of the records from an offset on would fill the disk.

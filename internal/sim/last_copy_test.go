@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
+	"github.com/ottla-io/ottla/internal/uuid"
 	. "github.com/ottla-io/ottla/test/simtest"
 )
 
@@ -131,6 +132,24 @@ func TestAFollowerSetsCommittedRecordsAside(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The broker lists its directories for a deleted topic only if it may have stray logs.
+func TestRecordsThatWereSetAsideGoWithTheirTopic(t *testing.T) {
+	r := withBroker2Away(t, 2)
+	r.electShortLog(60)
+	r.Cut(r.Broker(1).Name, r.Broker(2).Name)
+	r.start(2)
+	logs := r.Broker(2).Node.Logs()
+	logs.DeleteStraysOf(map[uuid.UUID]bool{{1}: true})
+	r.RunFor(time.Second)
+	r.wantOffsets("set aside at first", r.stored(2, setAside), 0, 0)
+	r.Heal(r.Broker(1).Name, r.Broker(2).Name)
+	r.awaitISR()
+	r.wantOffsets("set aside", r.stored(2, setAside), 60, 100)
+	logs.DeleteStraysOf(map[uuid.UUID]bool{r.log(2).TopicID(): true})
+	r.RunFor(2 * time.Minute)
+	r.wantOffsets("left", r.stored(2, setAside), 0, 0)
 }
 
 // Without the ELR feature, the last member of the ISR leads again, and the metadata shows no unclean election.

@@ -44,6 +44,9 @@ func (s *strayListing) noteRename(to string) {
 	}
 }
 
+// NoteStray tells the Manager of a stray log that another package has made, so that it goes with its topic.
+func (m *Manager) NoteStray(path string) { m.strays.noteRename(path) }
+
 // DeleteStraysOf deletes the stray logs of deleted topics. It lists the log directories, and so does that in a job.
 // A stray log without a topic id stays, such as the records that a failback has set aside.
 func (m *Manager) DeleteStraysOf(deleted map[uuid.UUID]bool) {
