@@ -208,7 +208,7 @@ func TestManualRewindATable(t *testing.T) {
 	s.backUp()
 	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), "2026-03-01T14:30:00.745Z", s.lastTime("prices"))
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders|pricez", 1, "pricez")
-	s.run("ottla backup run --once --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics prices|ordrs", 0, "ordrs", "drops a topic")
+	s.run("ottla backup run --once --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics prices|ordrs", 1, "ordrs", "drops a topic")
 	if out := s.run("ottla backup list --store s3://backups/prod", 0, "excluded by"); strings.Contains(out, "deleted") {
 		t.Error("a topic that exists is listed as deleted")
 	}

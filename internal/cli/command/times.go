@@ -22,7 +22,7 @@ var (
 	// A month and a year have their longest lengths, so that --keep never keeps less than the calendar says.
 	longUnits = map[string]time.Duration{"y": 366 * day, "mo": 31 * day, "w": 7 * day, "d": day}
 
-	errDuration = errors.New("use a duration such as 15m, 30d or PT15M; the units are ms, s, m (minutes), h, d, w, mo and y")
+	errDuration = errors.New("use a duration such as 30d, 15m or PT15M; the units are ms, s, m (minutes), h, d, w, mo and y")
 
 	// unixMillis has too many digits to be taken for seconds, and too few for microseconds.
 	unixMillis = regexp.MustCompile(`^\d{12,13}$`)
