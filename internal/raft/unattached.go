@@ -33,7 +33,7 @@ func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 //
 // If an earlier election has failed, the node also stands by the candidate for that time. The
 // candidate may be storing its victory on a slow disk, and a rival's next epoch would undo that.
-// In a first election the node does not, so a candidate that has died delays nobody.
+// In a first election the node does not, so a candidate that has died costs only one ordinary timeout.
 func (q *Quorum) awaitCandidate(e quorumstate.Election) {
 	q.enterUnattached(e, q.newElectionTimer())
 	if s, ok := q.state.(*unattachedState); ok && q.votesSinceLeader > 0 {
