@@ -4,9 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/storage/space"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 func TestANewImageWakesWorkThatWaitsForSettings(t *testing.T) {
@@ -32,13 +34,23 @@ func TestANewImageWakesWorkThatWaitsForSettings(t *testing.T) {
 	}
 }
 
+// watchedEnv lets a monitor refuse writes, as a node does.
+type watchedEnv struct {
+	env.Env
+	volumes *space.Monitor
+}
+
+func (e watchedEnv) FS() env.FS { return e.volumes.FS() }
+
 // Producers are refused anyway, and any log's pass might be the one that frees space.
 func TestOnAFullDiskALogWaitsOnlyAfterItsOwnFailure(t *testing.T) {
 	const reserve = 1 << 20
 	w := newWideTopic(t, compactPolicy, nil)
+	w.do(func() { w.must(w.Shutdown(1)) })
 	w.node.Kill()
 	w.node = w.node.Restart()
 	var volumes *space.Monitor
+	w.wrap = func(e env.Env) env.Env { return watchedEnv{e, volumes} }
 	w.open(func(o *logdir.ManagerOptions) {
 		volumes = space.NewMonitor(w.node, space.Options{Reserve: reserve})
 		volumes.Add("/a", "/a")
@@ -53,8 +65,11 @@ func TestOnAFullDiskALogWaitsOnlyAfterItsOwnFailure(t *testing.T) {
 	faults.Capacity = total - free + reserve/8
 	w.node.Disk().SetFaults(faults)
 	w.do(func() {
-		volumes.Volume("/a").NoteFreed()
-		w.Configure("t", widePartitions, w.settings)
+		volumes.Start()
+		for _, l := range w.logs {
+			_, err := w.Open(l.TopicPartition(), uuid.UUID{1}, uuid.UUID{1}, w.settings)
+			w.must(err)
+		}
 	})
 	w.w.RunFor(20 * time.Second)
 	first := w.CleanerStats()
