@@ -46,6 +46,7 @@ func (e watchedEnv) FS() env.FS { return e.volumes.FS() }
 func TestOnAFullDiskALogWaitsOnlyAfterItsOwnFailure(t *testing.T) {
 	const reserve = 1 << 20
 	w := newWideTopic(t, compactPolicy, nil)
+	w.settings.Own["internal.segment.bytes"] = "1000" // so that each pass must write a segment
 	w.do(func() { w.must(w.Shutdown(1)) })
 	w.node.Kill()
 	w.node = w.node.Restart()
