@@ -49,7 +49,8 @@ func TestTieredStoreOutages(t *testing.T) {
 		eachLayout(t, func(r *tierRun) {
 			r.Bucket().Outage = outage
 			// Each attempt at an upload ends at its check of the store, and so before it writes any metadata.
-			local, checks, records, began := r.ListOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object get"), r.Replayed, r.Now()
+			local, checks := r.ListOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object get")
+			records, began := r.Replayed, r.Now()
 			r.Fill(2, 100)
 			r.ReadReplica(r.Leading(), local)
 			checks = r.Counted("object get") - checks
