@@ -314,7 +314,7 @@ func TestHealthNamesAnExpiredCertificate(t *testing.T) {
 	secured := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
 	advertise(t, n, secured, secured)
 	launchNode(t, n, "-t one --standalone")
-	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy[^\n]*\nIf one`)
+	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy[^\n]*\nRelease[^\n]*\nIf one`)
 	if conn, err := tls.Dial("tcp", secured, nil); err == nil {
 		conn.Close()
 		t.Fatal("a client accepts the certificate")

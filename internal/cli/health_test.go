@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 	"github.com/ottla-io/ottla/test/poll"
@@ -260,6 +261,16 @@ func TestTheAdviceForALostMetaPropertiesWorks(t *testing.T) {
 	awaitResult(t, "topics --list -b "+n.Bootstrap, 0, "^kept\n")
 }
 
+func TestHealthAndExplainShowTheRelease(t *testing.T) {
+	t.Parallel()
+	n := servertest.New(t)
+	launchNode(t, n, "-t one --standalone")
+	release := regexp.QuoteMeta(command.OttlaVersion())
+	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `\nRelease: `+release+` on node 1\.\n`)
+	awaitResult(t, "health --json -b "+n.Bootstrap, 0, `"releases": \[\s*{\s*"node": 1,\s*"release": "`+release+`"\s*}\s*]`)
+	awaitResult(t, "explain broker 1 -b "+n.Bootstrap, 0, `\nRelease: `+release+`\.\n`)
+}
+
 func TestHealthShowsTheRefusalsThatAUserMayDescribe(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Topic("orders", 1), ottlatest.User("root", "secret"), ottlatest.User("watcher", "secret"),
@@ -268,7 +279,7 @@ func TestHealthShowsTheRefusalsThatAUserMayDescribe(t *testing.T) {
 	at := " -b " + c.BootstrapServers() + " --command-config "
 	root := at + loginFile(t, "root", "secret")
 	watcher := at + loginFile(t, "watcher", "secret")
-	const noFindings = `^Healthy[^\n]*\nIf one application[^\n]*\n$`
+	const noFindings = `^Healthy[^\n]*\nRelease[^\n]*\nIf one application[^\n]*\n$`
 	awaitResult(t, "health"+root, 0, noFindings)
 
 	awaitResult(t, "topics --describe --topic orders"+watcher, 1, "")
@@ -279,7 +290,7 @@ func TestHealthShowsTheRefusalsThatAUserMayDescribe(t *testing.T) {
 		out := awaitResult(t, "health"+root, 0, `as User:watcher.*no ACL allows (?i:describe on topic):orders`)
 		return strings.Contains(out, "MESSAGE_TOO_LARGE") && strings.Contains(out, "A quota")
 	})
-	awaitResult(t, "health"+watcher, 0, `^Healthy[^\n]*\nNot checked: failed logins[^\n]*need Alter on the cluster.\nIf one application[^\n]*\n$`)
+	awaitResult(t, "health"+watcher, 0, `^Healthy[^\n]*\nRelease[^\n]*\nNot checked: failed logins[^\n]*need Alter on the cluster.\nIf one application[^\n]*\n$`)
 	awaitResult(t, "acls --add --allow-principal User:watcher --operation Describe --topic orders"+root, 0, "")
 	if out := awaitResult(t, "health"+watcher, 0, `MESSAGE_TOO_LARGE for topic "orders"`); strings.Contains(out, "quota") || strings.Contains(out, "2000") {
 		t.Errorf("without Alter, the report has a row without a topic, or a node's own words:\n%s", out)

@@ -44,6 +44,8 @@ type Options struct {
 	Resources server.Resources
 	// Security applies to a new cluster.
 	Security Security
+	// Version is that of node.Options.
+	Version string
 	// Logger is that of a node.
 	Logger func(n *Node) *slog.Logger
 	// Env makes the env of a node's life. Default: real.New.

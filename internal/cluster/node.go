@@ -113,6 +113,7 @@ func (n *Node) open(report func(error)) (*life, error) {
 	var err error
 	l.node, err = node.Open(node.Options{
 		Env: l.env, Config: n.cfg, Hostname: "127.0.0.1", Resources: n.c.o.Resources, Memory: &n.memory, OnFault: fault, IsStrict: true,
+		Version: n.c.o.Version,
 	})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ func (n *Node) Conditions() *condition.Set { return n.conditions }
 func (n *Node) identity() *condition.Identity {
 	leader := n.quorum.LeaderAndEpoch()
 	self := &condition.Identity{NodeID: n.cfg.NodeID, ClusterID: n.ensemble.ClusterID, Leader: leader.LeaderID, Epoch: leader.Epoch, Voters: map[int32]string{}}
+	self.Release = n.version
 	for _, v := range n.quorum.Voters().All() {
 		if len(v.Endpoints) > 0 {
 			self.Voters[v.Key.ID] = v.Endpoints[0].Address()

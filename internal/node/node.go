@@ -48,7 +48,7 @@ import (
 type Options struct {
 	Env    env.Env
 	Config *config.Node
-	// Version, if set, names the build in the log line of the node's start.
+	// Version, if set, names the build in the node's reports, and in the log line of its start.
 	Version string
 	// Hostname is advertised for listeners that have no host.
 	Hostname string

@@ -49,7 +49,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 		return err
 	}
 	if err != nil {
-		r = &Report{Status: unknown, Findings: []finding{}, NotChecked: []string{"everything: " + err.Error()}}
+		r = &Report{Status: unknown, Releases: []release{}, Findings: []finding{}, NotChecked: []string{"everything: " + err.Error()}}
 	}
 	if !command.Given(cmd, "json") {
 		r.Print(s.Out)

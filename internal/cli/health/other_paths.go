@@ -149,7 +149,7 @@ func (s *Survey) askOtherPorts(ctx context.Context, silent string) {
 
 // askAside keeps the report from an address, if that is the report of the expected broker.
 func (s *Survey) askAside(ctx context.Context, client *admin.Client, address string, broker int32) {
-	report, err := admin.AskForReport(ctx, client.At(address, s.client.Hurry), condition.Query{WantsFacts: true})
+	report, err := admin.AskForReport(ctx, client.At(address, s.client.Hurry), condition.Query{})
 	if err != nil || report.Identity == nil || report.Identity.NodeID != broker {
 		return
 	}

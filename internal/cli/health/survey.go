@@ -66,7 +66,6 @@ type Survey struct {
 type visit struct {
 	diagnosis.Node
 	client        *admin.Client
-	isDenied      bool
 	showsSettings bool                                 // the user has DescribeConfigs on the cluster
 	countsAdding  bool                                 // see explain.MinISR
 	brokers       []kmsg.DescribeClusterResponseBroker // with the addresses from Metadata
@@ -180,7 +179,7 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 	req := admin.NewMinISRQuery()
 	req.IncludeFencedBrokers = true
 	req.IncludeClusterAuthorizedOperations = s.target.WithApplications
-	req.UnknownTags.Set(condition.Tag, condition.Query{Layout: slices.Contains(s.client.Seeds, v.Address), WantsFacts: true}.Encode())
+	req.UnknownTags.Set(condition.Tag, condition.Query{Layout: slices.Contains(s.client.Seeds, v.Address)}.Encode())
 	resp, err := req.RequestWith(ctx, node)
 	if errors.Is(err, kerr.UnsupportedVersion) { // Kafka lists fenced brokers since 4.0
 		req.IncludeFencedBrokers = false
@@ -193,7 +192,7 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 		return err
 	}
 	v.IsController = resp.ErrorCode != 0 // a broker lists the brokers to everybody
-	v.isDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code
+	v.IsDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code
 	v.showsSettings = resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribeConfigs) != 0
 	v.ClusterID = resp.ClusterID
 	v.brokers, v.registered = slices.Clone(resp.Brokers), resp.Brokers
@@ -232,7 +231,7 @@ func (s *Survey) addAdvertised(ctx context.Context, v *visit) error {
 
 func (v *visit) readReport(encoded []byte) {
 	report, err := condition.DecodeReport(encoded)
-	v.isDenied = report.Denied
+	v.IsDenied = report.Denied
 	if err != nil || report.Denied {
 		return
 	}
@@ -376,9 +375,9 @@ func (s *Survey) noteGaps(source *visit) {
 		case v.IsController && reports[v.ID] != nil:
 		case v.IsController && v.Failure != nil && s.Quorum != nil && v.ID == s.Quorum.Leader && v.ID != diagnosis.NoNode:
 			s.skip("the active controller's own conditions: %s %s", v.Address, v.Failure)
-		case v.IsController && v.isDenied:
+		case v.IsController && v.IsDenied:
 			s.skip("the conditions of the controller at %s, which need Alter on the cluster", v.Address)
-		case v.isDenied:
+		case v.IsDenied:
 			isDenied = true
 		case v.Failure == nil && v.Report == nil:
 			foreign = append(foreign, v.Address)

@@ -14,7 +14,7 @@ import (
 // describeVolumes asks a broker for the space of its log directories. The request names no partition, so its
 // cost does not grow with their number. A stalled disk is a finding already, and might not respond.
 func (s *Survey) describeVolumes(ctx context.Context, v *visit) {
-	if !s.target.WithApplications || v.isDenied || v.Has(condition.DiskStalled) {
+	if !s.target.WithApplications || v.IsDenied || v.Has(condition.DiskStalled) {
 		return
 	}
 	req := &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}

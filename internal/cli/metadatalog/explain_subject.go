@@ -114,10 +114,14 @@ func (e *evidence) print(s *command.Streams, cmd *cobra.Command, x *explain.Expl
 
 func explainBroker(ctx context.Context, s *command.Streams, cmd *cobra.Command, id int32) error {
 	e, err := gather(ctx, s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Broker(id) })
-	if err == nil {
-		e.print(s, cmd, e.ledger.Broker(id), []int32{id}, aboutBroker(id))
+	if err != nil {
+		return err
 	}
-	return err
+	e.print(s, cmd, e.ledger.Broker(id), []int32{id}, aboutBroker(id))
+	if e.survey != nil && e.ledger.End.Cluster.Broker(id) != nil {
+		fmt.Fprintf(s.Out, "Release: %s.\n", command.Printable(e.survey.Releases()[id].String()))
+	}
+	return nil
 }
 
 func explainPartition(ctx context.Context, s *command.Streams, cmd *cobra.Command, tp storage.TopicPartition) error {

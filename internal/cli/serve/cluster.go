@@ -204,7 +204,7 @@ func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener s
 // clusterOptions reads the flags.
 func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	f := cmd.Flags()
-	o := cluster.Options{Lab: true}
+	o := cluster.Options{Lab: true, Version: command.OttlaVersion()}
 	o.Brokers, _ = f.GetInt("brokers")
 	o.Controllers, _ = f.GetInt("controllers")
 	o.Dir, _ = f.GetString("data")

@@ -194,7 +194,7 @@ var explanations = []struct {
 // that the list leaves out.
 func (o *Observation) Diagnose() ([]Finding, Summary) {
 	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
-		o.conditionFindings(), o.episodeFindings(), o.listenerFindings())
+		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.releaseFindings())
 	all = append(groupSymptoms(all), o.applicationFindings()...)
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	summary := summarize(all)

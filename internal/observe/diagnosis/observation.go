@@ -40,6 +40,7 @@ type Node struct {
 	Address      string
 	IsController bool
 	IsNamed      bool // the user has named this address
+	IsDenied     bool // the user may not see the node's report
 	Failure      *Failure
 	ClusterID    string
 	Report       *condition.Report
