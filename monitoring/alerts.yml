@@ -375,6 +375,14 @@ groups:
           summary: "{{ $labels.instance }} leads tiered partitions whose remote segments __remote_log_metadata has lost."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotemetadatamissing
 
+      - alert: OttlaRemoteMetadataUnusable
+        expr: ottla_conditions{kind="remote_metadata_unusable"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} expects another number of partitions in __remote_log_metadata, so its remote reads and uploads wait."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotemetadataunusable
+
       - alert: OttlaRemoteSegmentMissing
         expr: ottla_conditions{kind="remote_segment_missing"} > 0
         for: 1m

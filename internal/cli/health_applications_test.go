@@ -180,7 +180,8 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	a.repeat(func(ctx context.Context) {
 		leave(ctx, huge, "huge", join(ctx, huge, "huge", time.Minute, bytes.Repeat([]byte("x"), 1_500_000)))
 	})
-	a.consume("poisoned", "orders", func(r *kgo.Record) bool { return r.Partition == 0 || r.Offset < 5 })
+	a.consume("poisoned", "orders", func(r *kgo.Record) bool { return r.Offset < 5 })
+	a.consume("uneven", "orders", func(r *kgo.Record) bool { return r.Partition == 0 || r.Offset < 5 }) // like a replay of several partitions
 	needs(t, a.client("payer").ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}).FirstErr())
 	a.consume("blocked", "payments", all, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	open := a.client("open", kgo.TransactionalID("forgetful"), kgo.TransactionTimeout(10*time.Minute))
@@ -202,8 +203,10 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 		`NOTE: Client "typo" is being refused: UNKNOWN_TOPIC_OR_PARTITION for topic "odrers"`,
 		`NOTE: Group "sluggish" keeps rebalancing` + rest + `rebalances in the last` + rest + `client "sluggish" at 127.0.0.1 has left` + rest + `max.poll.interval.ms`,
 		`FAILING: Client "huge" is being refused: UNKNOWN_SERVER_ERROR for group "huge"` + rest + `150\d{4} bytes.*1048588` + rest + `max.message.bytes of the topic __consumer_offsets`,
-		`NOTE: Group "poisoned" is stuck at offset 5 of orders-1` + rest + `has been 5 for 1m`,
-		`STATE\n  "poisoned" +1 +\d+ +orders-1 +1m +1m +stuck\n`,
+		`NOTE: Group "poisoned" is stuck at offset 5 of orders-\d` + rest + `has been 5 for 1m` + rest + `of client "poisoned" at 127.0.0.1, which has moved none` + rest +
+			`ottla consumer-groups --reset-offsets --group poisoned --topic orders:\d --to-offset 6 --execute --force`,
+		`STATE\n  "poisoned" +1 +\d+ +orders-\d +1m +1m +stuck\n`,
+		`\n  "uneven" +1 +\d+ +orders-1 +1m +1m\n`,
 		`\n  "slow" +1 +\d+ +orders-\d +\w+ +1m\n`,
 		`\n  "blocked" +1 +\d+ +payments-0 +1m +1m +waits for the transaction of "forgetful", which began 1m\d*s? ago and times out in 8m`,
 	} {
@@ -214,7 +217,7 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 			t.Errorf("the report has %s", text)
 		}
 	}
-	awaitResult(t, "health --json"+at, 0, `"status": "healthy".*"severity": "failing".*"claimedUser": "shop".*"ageMs": \d{5}.*"failingApplications": 2,\s*"refusedClients": 4,\s*"groupsBehind": 3`)
+	awaitResult(t, "health --json"+at, 0, `"status": "healthy".*"severity": "failing".*"claimedUser": "shop".*"ageMs": \d{5}.*"failingApplications": 2,\s*"refusedClients": 4,\s*"groupsBehind": 4`)
 	awaitResult(t, "explain group sluggish"+at, 0, `History: \d+ rebalances in the last`)
 
 	awaitResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")
@@ -314,7 +317,7 @@ func TestHealthNamesAnExpiredCertificate(t *testing.T) {
 	secured := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
 	advertise(t, n, secured, secured)
 	launchNode(t, n, "-t one --standalone")
-	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy[^\n]*\nRelease[^\n]*\nIf one`)
+	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy; a certificate has expired.*FAILING: A certificate of node 1 has expired.*keystore of listener APPS expired at 2020-09-13`)
 	if conn, err := tls.Dial("tcp", secured, nil); err == nil {
 		conn.Close()
 		t.Fatal("a client accepts the certificate")

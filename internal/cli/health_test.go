@@ -28,7 +28,7 @@ func typed(t *testing.T, line string) (code int, stdout, stderr string) {
 }
 
 // diskNote matches what health says if the machine that runs the tests is short of space.
-var diskNote = regexp.MustCompile(`\nNOTE: Broker \d+ has a disk with less than.*\n(  .*\n)+`)
+var diskNote = regexp.MustCompile(`\nNOTE: Node \d+ has a disk with less than.*\n(  .*\n)+`)
 
 // awaitResult repeats a command until it exits with a code, and its output matches a pattern in which . also matches a line break.
 func awaitResult(t *testing.T, line string, wantCode int, pattern string) (output string) {

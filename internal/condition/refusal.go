@@ -16,6 +16,7 @@ type Reason string
 // The reasons for which a node closes, refuses or delays a client without a protocol error.
 const (
 	FailedLogin         Reason = "failed_login"
+	RepeatedNonce       Reason = "repeated_nonce" // a SCRAM login that fails by a mistake of the client's library
 	FailedTLS           Reason = "failed_tls"
 	IncompleteTLS       Reason = "incomplete_tls" // the peer has offered no certificate or no usable TLS, as health checks do
 	ExpiredSession      Reason = "expired_session"
@@ -31,10 +32,14 @@ const (
 // label returns the reason under which the metric counts a failure. A client whose certificate is from another
 // authority offers none, just as a health check does, so the alert must see both.
 func (r Reason) label() Reason {
-	if r == IncompleteTLS {
+	switch r {
+	case IncompleteTLS:
 		return FailedTLS
+	case RepeatedNonce:
+		return FailedLogin
+	default:
+		return r
 	}
-	return r
 }
 
 // MissingTopic is the reason of a row whose topic does not exist, unless the row is routine.

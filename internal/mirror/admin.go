@@ -18,17 +18,22 @@ const entriesPerWrite = 2000
 
 // Handle serves the Mirror API on a broker. The server has authorized the request.
 func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond func(*protocol.MirrorResponse)) {
-	op, body, principal := req.Op, req.Body, ctx.Principal
+	op, body := req.Op, req.Body
 	s.queue.Post("request", func() {
 		s.applyLatest()
-		s.tasks.Go(func(tk *task.Task) { respond(s.dispatch(tk, op, body, principal)) })
+		s.tasks.Go(func(tk *task.Task) { respond(s.dispatch(tk, op, body, ctx)) })
 	})
 }
 
-func (s *Service) dispatch(tk *task.Task, op protocol.MirrorOp, body []byte, principal string) *protocol.MirrorResponse {
+func (s *Service) dispatch(tk *task.Task, op protocol.MirrorOp, body []byte, access *rpc.Context) *protocol.MirrorResponse {
+	principal := access.Principal
 	switch op {
 	case protocol.MirrorDescribe:
-		return serve(body, func(name mirrorapi.Name) ([]mirrorapi.Mirror, error) { return s.describe(tk, name) })
+		return serve(body, func(name mirrorapi.Name) ([]mirrorapi.Mirror, error) {
+			mirrors, err := s.describe(tk, name)
+			hideFrom(access, s.img, mirrors)
+			return mirrors, err
+		})
 	case protocol.MirrorCreate, protocol.MirrorAlter:
 		return serve(body, func(spec mirrorapi.Spec) (mirrorapi.Plan, error) {
 			return s.define(tk, spec, op == protocol.MirrorCreate, principal)

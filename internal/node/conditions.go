@@ -6,16 +6,18 @@ import (
 
 	"github.com/ottla-io/ottla/internal/broker/replaced"
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 )
 
 // Conditions returns the list of what is wrong on this node.
 func (n *Node) Conditions() *condition.Set { return n.conditions }
 
-func (n *Node) identity() *condition.Identity {
+// Identity says who this node is, and which quorum it follows. It waits for nothing.
+func (n *Node) Identity() *condition.Identity {
 	leader := n.quorum.LeaderAndEpoch()
 	self := &condition.Identity{NodeID: n.cfg.NodeID, ClusterID: n.ensemble.ClusterID, Leader: leader.LeaderID, Epoch: leader.Epoch, Voters: map[int32]string{}}
-	self.Release = n.version
+	self.Release, self.MetadataOnlyDir = n.version, n.metadataOnlyDir()
 	for _, v := range n.quorum.Voters().All() {
 		if len(v.Endpoints) > 0 {
 			self.Voters[v.Key.ID] = v.Endpoints[0].Address()
@@ -30,6 +32,15 @@ func (n *Node) identity() *condition.Identity {
 // DiskStalled reports whether an append has been stuck for long enough that other calls on logs and
 // partitions may hang too. It takes no lock.
 func (n *Node) DiskStalled() bool { return n.logs.Stalls.Reading().Current >= stall.Noticeable }
+
+// metadataStalls returns the meter for the metadata log of a node that is only a controller, or nil. A broker is judged by the
+// disks of its partitions, and no disk hangs in the simulator.
+func (n *Node) metadataStalls() *stall.Meter {
+	if n.cfg.HasRole(config.RoleBroker) || n.sleeper == nil {
+		return nil
+	}
+	return n.logs.Stalls.NewMeter(n.metadataOnlyDir())
+}
 
 // watchDisks raises and clears the condition of a stalled disk.
 func (n *Node) watchDisks() {

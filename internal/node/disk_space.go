@@ -39,7 +39,7 @@ func (n *Node) watchSpace() {
 		return
 	}
 	n.space = space.NewMonitor(n.env, space.Options{
-		Reserve: n.cfg.Long("ottla.log.disk.reserve.bytes"), Conditions: n.conditions,
+		Reserve: n.cfg.Long("ottla.log.disk.reserve.bytes"), Conditions: n.conditions, MetadataOnlyDir: n.metadataOnlyDir(),
 		Sleeper: n.sleeper, Reclaim: func() { n.logs.ApplyRetention() },
 	})
 	for _, d := range n.ensemble.Dirs {

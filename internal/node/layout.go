@@ -2,6 +2,7 @@ package node
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
@@ -12,7 +13,10 @@ import (
 func (n *Node) Layout() *condition.Layout {
 	const plaintext = 0 // the id of that security protocol
 	img := n.imageInEffect()
-	l := &condition.Layout{AreControllersOpen: n.cfg.SecurityProtocol(n.cfg.ControllerListeners[0]) == "PLAINTEXT"}
+	controllers := n.cfg.ControllerListeners[0]
+	l := &condition.Layout{ControllerProtocol: n.cfg.SecurityProtocol(controllers)}
+	l.AreControllersOpen = l.ControllerProtocol == config.Plaintext
+	l.ControllersNeedCertificate = l.ControllerProtocol == config.SSL && strings.EqualFold(n.cfg.ListenerView(controllers).String("ssl.client.auth"), "required")
 	var fenced []int32
 	for b := range img.Cluster.Brokers() {
 		if b.Fenced {

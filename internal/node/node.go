@@ -201,6 +201,7 @@ func (n *Node) open() error {
 	}
 	cfg := raft.ConfigFrom(n.cfg, n.ensemble.ClusterID, n.ensemble.MetadataID())
 	cfg.OnFault, cfg.Dialer = n.onFault, n.controllerDialer()
+	cfg.Stalls = n.metadataStalls()
 	if cfg.Voter {
 		cfg.Listeners = nil
 		for _, e := range n.controllerEndpoints() {
@@ -257,6 +258,9 @@ func (n *Node) Image() *image.Image {
 	}
 	return n.loader.Image()
 }
+
+// HasMetadata reports whether Image has caught up with the quorum since the node started.
+func (n *Node) HasMetadata() bool { return n.loader != nil && n.loader.HasCaughtUp() }
 
 // imageInEffect returns the image that requests are handled with. The broker's is briefly behind the loader's, and
 // a client that has been told of a feature level must find it in effect.

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -23,6 +24,8 @@ type Config struct {
 	// Voter is true if the node has the controller role, which allows it to be in the voter set.
 	// Other nodes are always observers.
 	Voter bool
+	// Stalls, which may be nil, measures how long the writes of the metadata log wait for the disk.
+	Stalls *stall.Meter
 	// AutoJoin makes a controller outside the voter set ask to be added
 	// (controller.quorum.auto.join.enable).
 	AutoJoin bool
@@ -132,7 +135,7 @@ func (c *Config) LogDir() string { return raftlog.Dir(c.MetadataDir) }
 
 // SegmentOptions returns the settings of the metadata log's segments.
 func (c *Config) SegmentOptions() raftlog.SegmentOptions {
-	return raftlog.SegmentOptions{SegmentBytes: c.SegmentBytes, SegmentMs: c.SegmentMs, DeleteDelay: c.DeleteDelay}
+	return raftlog.SegmentOptions{SegmentBytes: c.SegmentBytes, SegmentMs: c.SegmentMs, DeleteDelay: c.DeleteDelay, Stalls: c.Stalls}
 }
 
 // key returns this node's replica key.

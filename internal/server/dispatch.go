@@ -3,7 +3,6 @@ package server
 import (
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/broker/configadmin"
-	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -374,9 +373,6 @@ type Targets struct {
 	Reports          ReportHandler      // nil without a controller
 	Usage            UsageHandler       // nil without a controller
 	Mirrors          MirrorHandler      // nil without a broker
-	Conditions       *condition.Set
-	Identity         func() *condition.Identity
-	Layout           func() *condition.Layout
 
 	cluster   *clusterDescriber
 	versions  *versionsHandler

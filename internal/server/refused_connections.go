@@ -52,6 +52,9 @@ func (conn *connection) noteClosed(loggedReason string, err error) {
 	if c.Reason == condition.FailedLogin && c.User == anonymous {
 		c.User = ""
 	}
+	if errors.Is(err, mechanisms.ErrRepeatedNonce) {
+		c.Reason = condition.RepeatedNonce
+	}
 	c.Claimed = mechanisms.ClaimedUser(err)
 	c.IsRoutine = c.Reason == condition.ExpiredSession || errors.Is(err, mechanisms.ErrTransient) // the client connects again
 	isSilent := loggedReason == "authentication timed out" && peer.user == ""                     // as a health check is

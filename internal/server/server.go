@@ -92,9 +92,9 @@ type Server struct {
 	limits
 	inspection inspection
 	refusal    refusal
-	// surveyGroups is nil until OnGroupSurvey has been called.
-	surveyGroups atomic.Pointer[GroupSurveyor]
-	allTopics    atomic.Pointer[allTopicsSize] // see allTopicsBytes
+	// reporter is nil until OnReport has been called.
+	reporter  atomic.Pointer[Reporter]
+	allTopics atomic.Pointer[allTopicsSize] // see allTopicsBytes
 
 	mu        sync.Mutex
 	listeners []*listener

@@ -65,7 +65,7 @@ func (r *judgedRun) judge(format string, values ...any) {
 	r.story = append(r.story, fmt.Sprintf(format, values...))
 	r.RunFor(15 * time.Second)
 	x := r.explanation()
-	census := diagnosis.TakeCensus(r.NewestImage(), explain.MinISR{Of: func(string) int { return r.minISR }})
+	census := diagnosis.TakeCensus(r.NewestImage(), explain.MinISR{Of: func(string) int { return r.minISR }}, nil)
 	var err error = kerr.LeaderNotAvailable
 	if r.state().HasLeader() {
 		err = errors.Join(r.produce(10), r.produce(10))

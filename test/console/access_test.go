@@ -117,7 +117,7 @@ func TestACLsOverTLS(t *testing.T) {
 
 	v.expect(http.StatusUnauthorized, "/topics", nil)
 	admin, dev, ops := v.logIn("admin", password), v.logIn("dev", password), v.logIn("ops", password)
-	admin.await("/", "Healthy: 1 of 1 voter, 2 of 2 brokers")
+	admin.await("/", "Healthy", "1 of 1 voter; 2 of 2 brokers serving")
 	admin.await("/transactions", "payroll-run", "payroll-0")
 	admin.await("/metadata-log?type=Config", "ssl.key.password = (hidden)")
 	admin.await("/metadata-log.json?type=UserScramCredential", `"StoredKey","Value":"(hidden)"`)

@@ -79,7 +79,13 @@ func TestMirrorsPage(t *testing.T) {
 	admin.await("/mirrors", "topic payments exists here", "1 B/s for each broker")
 	admin.await("/mirrors.json", `"Topic":"orders","Cause":"","State":"copying","Partitions":1,"Lag":3,`)
 	monitor.await("/metrics", `ottla_mirror_lag_offsets{mirror="old"} 3`)
-	ops.await("/mirrors", "you need Describe on all its topics")
+	ops.await("/mirrors", "so they need Describe on all of those", "leaves out 1 topic")
+	asOps := filepath.Join(t.TempDir(), "ops.properties")
+	shop.Check(t, os.WriteFile(asOps, []byte("security.protocol=SASL_PLAINTEXT\n"+strings.Replace(plainLogin(password), "admin", "ops", 1)), 0o600))
+	described := tool(t, c, "mirror", "describe", "--mirror", "old", "--command-config", asOps)
+	if !strings.Contains(described, "orders-0") || !strings.Contains(described, "1 topic that you") || strings.Contains(described, "payroll") || strings.Contains(described, "payments") {
+		t.Errorf("for a user who may describe only orders, the mirror is:\n%s", described)
+	}
 	for _, path := range []string{"/mirrors", "/mirrors.json"} {
 		ops.lacks(path, "payroll", "payments")
 	}

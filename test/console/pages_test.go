@@ -24,7 +24,7 @@ func TestPages(t *testing.T) {
 	shop.CreateTopic(t, shop.Client(t, c.BootstrapServers()), "orders.json", 1)
 	escaped := html.EscapeString(shop.Markup)
 	for path, texts := range map[string][]string{
-		"/":                           {"Healthy: 1 of 1 voter, 3 of 3 brokers", "topic reviews was created"},
+		"/":                           {"Healthy: controller 1 leads 1 of 1 voter; 3 of 3 brokers serving", "topic reviews was created"},
 		"/problems":                   {"No problems"},
 		"/quorum":                     {"Controller 1 elected", "observer"},
 		"/metadata-log?topic=ord":     {"topic orders: min.insync.replicas = 2", "orders-2 was created", "Committed below offset"},
@@ -200,7 +200,7 @@ func TestFaults(t *testing.T) {
 	v.await("/", "Healthy", "Node 1 ·")
 	v.await("/problems", "The preferred replica does not lead: 1 partition")
 	v.lab("isolate", 101)
-	v.await("/", "Voter 101: no response")
+	v.await("/", "Unhealthy", "The brokers get no response from an active controller", "no response for")
 	v.lab("reconnect", 101)
 	v.await("/", "Healthy")
 	v.lab("kill", 101)

@@ -60,7 +60,7 @@ func TestProcessesBesideKafka(t *testing.T) {
 	kafka.WaitFor(t, servertest.Started)
 	v := visit(t, broker)
 	v.await("/quorum", "runs Apache Kafka")
-	v.await("/", "Healthy: 2 of 2 voters")
+	v.await("/", "Healthy", "leads 2 of 2 voters")
 	visit(t, controller).await("/brokers/1", "Log directories")
 	kafka.Kill()
 	v.await("/quorum", "The quorum is lost: 1 of 2", "no response for")

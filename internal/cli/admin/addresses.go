@@ -36,8 +36,13 @@ func WarnIfElsewhere(w io.Writer, props map[string]string, addresses []string) {
 func hasLogin(props map[string]string) bool {
 	v := config.ClientView(props)
 	protocol := strings.ToUpper(v.String("security.protocol"))
-	hasCertificate := v.String("ssl.keystore.location") != "" || v.String("ssl.keystore.key") != ""
-	return strings.HasPrefix(protocol, "SASL_") || (protocol == config.SSL && hasCertificate)
+	return strings.HasPrefix(protocol, "SASL_") || (protocol == config.SSL && HasCertificate(props))
+}
+
+// HasCertificate reports whether client settings name a client certificate.
+func HasCertificate(props map[string]string) bool {
+	v := config.ClientView(props)
+	return v.String("ssl.keystore.location") != "" || v.String("ssl.keystore.key") != ""
 }
 
 // IsAmong reports whether all addresses of one list are in another.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/observe/survey"
 )
 
 const (
@@ -49,14 +50,14 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 		return err
 	}
 	if err != nil {
-		r = &Report{Status: unknown, Releases: []release{}, Findings: []finding{}, NotChecked: []string{"everything: " + err.Error()}}
+		r = &Report{Status: survey.Unknown, Releases: []release{}, Findings: []finding{}, NotChecked: []string{"everything: " + err.Error()}}
 	}
 	if !command.Given(cmd, "json") {
 		r.Print(s.Out)
 	} else if err := command.PrintJSON(s.Out, r); err != nil {
 		return err
 	}
-	return command.Exit(map[string]int{healthy: 0, unhealthy: exitUnhealthy, unknown: exitUnknown}[r.Status])
+	return command.Exit(map[survey.Status]int{survey.Healthy: 0, survey.Unhealthy: exitUnhealthy, survey.Unknown: exitUnknown}[r.Status])
 }
 
 func check(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Report, error) {
@@ -67,12 +68,12 @@ func check(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Report
 	wait, _ := cmd.Flags().GetDuration("wait")
 	deadline := time.Now().Add(wait)
 	for told := ""; ; {
-		survey, err := Take(ctx, s, target)
+		taken, err := Take(ctx, s, target)
 		if err != nil {
 			return nil, err
 		}
-		r := survey.Report(cmd)
-		if r.Status == healthy || !time.Now().Before(deadline) {
+		r := taken.Report(cmd)
+		if r.Status == survey.Healthy || !time.Now().Before(deadline) {
 			return r, nil
 		}
 		if len(r.Findings) > 0 && r.Findings[0].Title != told {

@@ -26,12 +26,12 @@ type paths struct {
 	voters map[int32]string
 
 	probing sync.WaitGroup
-	asides  []diagnosis.Node // the silent brokers' other ports that have responded; guarded by Survey.mu
+	asides  []diagnosis.Node // the silent brokers' other ports that have responded; guarded by way.mu
 }
 
 // learnPaths takes the layout from the first report that has one, and starts to probe the listeners that the tool does not
 // use. The probes outlive the visit, so ctx must be that of the whole survey.
-func (s *Survey) learnPaths(ctx context.Context, v *visit) {
+func (s *way) learnPaths(ctx context.Context, v *visit) {
 	if v.Report == nil || v.Report.Layout == nil || v.Self() == nil {
 		return
 	}
@@ -58,7 +58,7 @@ func otherListeners(endpoints []condition.Endpoint, listed []kmsg.DescribeCluste
 
 // probe connects to each address of one listener, and closes the connection without a byte. A firewall often hides a whole
 // listener, which must not slow the survey down. So the addresses get the full wait only once one of them has worked.
-func (s *Survey) probe(ctx context.Context, attempts []diagnosis.Attempt) {
+func (s *way) probe(ctx context.Context, attempts []diagnosis.Attempt) {
 	ctx, cancel := context.WithTimeout(ctx, s.client.FirstByteWait(s.client.Hurry))
 	defer cancel()
 	hidden, onSuccess := context.WithCancel(ctx)
@@ -95,10 +95,14 @@ func connectFailure(err error) *diagnosis.Failure {
 }
 
 // noteListenerGaps waits for the probes, and lists the listeners about which they prove nothing.
-func (s *Survey) noteListenerGaps() {
+func (s *way) noteListenerGaps() {
 	s.paths.probing.Wait()
+	var seen diagnosis.Observation
+	for _, c := range s.Contacts {
+		seen.Nodes = append(seen.Nodes, c.Node)
+	}
 	for _, l := range s.Listeners {
-		if gap := s.Gap(l); gap != "" {
+		if gap := seen.Gap(l); gap != "" {
 			s.skip("%s", gap)
 		}
 	}
@@ -106,7 +110,7 @@ func (s *Survey) noteListenerGaps() {
 
 // greetOrAskAround is greet. If the node takes long, greetOrAskAround meanwhile asks that node's other ports for its report,
 // which may say why. Those requests end with the greeting, so a frozen node costs no further wait.
-func (s *Survey) greetOrAskAround(ctx context.Context, v *visit) error {
+func (s *way) greetOrAskAround(ctx context.Context, v *visit) error {
 	whileSilent, stop := context.WithCancel(ctx)
 	var asking sync.WaitGroup
 	asking.Go(func() {
@@ -128,7 +132,7 @@ func (s *Survey) greetOrAskAround(ctx context.Context, v *visit) error {
 
 // askOtherPorts asks the broker with an advertised address through its listeners that need no login, and through its
 // controller's listener if it is a voter.
-func (s *Survey) askOtherPorts(ctx context.Context, silent string) {
+func (s *way) askOtherPorts(ctx context.Context, silent string) {
 	endpoints := s.paths.layout.Endpoints
 	at := slices.IndexFunc(endpoints, func(e condition.Endpoint) bool { return e.Address == silent })
 	if at < 0 {
@@ -148,7 +152,7 @@ func (s *Survey) askOtherPorts(ctx context.Context, silent string) {
 }
 
 // askAside keeps the report from an address, if that is the report of the expected broker.
-func (s *Survey) askAside(ctx context.Context, client *admin.Client, address string, broker int32) {
+func (s *way) askAside(ctx context.Context, client *admin.Client, address string, broker int32) {
 	report, err := admin.AskForReport(ctx, client.At(address, s.client.Hurry), condition.Query{})
 	if err != nil || report.Identity == nil || report.Identity.NodeID != broker {
 		return
@@ -160,7 +164,7 @@ func (s *Survey) askAside(ctx context.Context, client *admin.Client, address str
 
 // controllerClient returns the client for the controllers that a broker has named. If their listener takes no login, that
 // client sends none.
-func (s *Survey) controllerClient() *admin.Client {
+func (s *way) controllerClient() *admin.Client {
 	select {
 	case <-s.paths.known:
 		if s.paths.layout.AreControllersOpen {

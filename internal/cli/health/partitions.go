@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
@@ -33,7 +34,7 @@ type listing struct {
 	described map[diagnosis.Partition]kmsg.DescribeTopicPartitionsResponseTopicPartition
 }
 
-func (s *Survey) readPartitions(ctx context.Context, source *visit, hasController bool) (err error) {
+func (s *way) readPartitions(ctx context.Context, source *visit, hasController bool) (err error) {
 	client := s.client.Via(source.Address)
 	var l listing
 	if l.MetadataResponse, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client); err != nil {
@@ -43,9 +44,9 @@ func (s *Survey) readPartitions(ctx context.Context, source *visit, hasControlle
 		s.HasUnknownMoves = !hasController || l.addMoves(ctx, client) != nil
 	}
 	if source.showsSettings && source.Report != nil {
-		s.checkProtection(ctx, client, l.Topics)
+		s.readProtection(ctx, client)
 	}
-	s.HasELR = l.addELR(ctx, client) == nil
+	s.hasELR = l.addELR(ctx, client) == nil
 	d := image.NewDelta(image.Empty)
 	for _, r := range slices.Concat(l.brokerRecords(source.brokers), l.partitionRecords(), s.settingRecords(ctx, client, l.topicsWith(isShort))) {
 		if err := d.Replay(r); err != nil {
@@ -53,12 +54,19 @@ func (s *Survey) readPartitions(ctx context.Context, source *visit, hasControlle
 		}
 	}
 	s.Image = d.Apply(image.Provenance{})
-	s.MinISR.Of = func(topic string) int {
+	s.minISR.Of = func(topic string) int {
 		n, _ := strconv.Atoi(s.Image.Configs.Get(image.ResourceTopic, topic)[minISRSetting]) // 0 if it is unknown
 		return n
 	}
-	s.Census = diagnosis.TakeCensus(s.Image, s.MinISR)
 	return nil
+}
+
+func (s *way) readProtection(ctx context.Context, client *admin.Client) {
+	var err error
+	s.Protected, err = client.ConfigValues(ctx, kmsg.ConfigResourceTypeBroker, config.ProtectedTopicsKey, []string{""}).Get("")
+	if err != nil {
+		s.skip("the protected topics: %v", err)
+	}
 }
 
 func isShort(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) }
@@ -206,7 +214,7 @@ func (l *listing) directories(p kmsg.MetadataResponseTopicPartition) []uuid.UUID
 	return all
 }
 
-func (s *Survey) settingRecords(ctx context.Context, client *admin.Client, topics []string) (records []metadata.Record) {
+func (s *way) settingRecords(ctx context.Context, client *admin.Client, topics []string) (records []metadata.Record) {
 	keys := []string{minISRSetting, explain.LeaderThrottle, explain.FollowerThrottle}
 	var err error
 	for topic, result := range client.DescribeConfigs(ctx, admin.ConfigQuery{Type: kmsg.ConfigResourceTypeTopic, Keys: keys}, topics) {

@@ -43,7 +43,7 @@ func explainQuorum(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 		return survey.Unseen("the quorum")
 	}
 	if isLed {
-		l, err := from.history(ctx, s, func(l *explain.Ledger) bool { return len(l.Elections) == 0 })
+		l, err := from.history(ctx, s, survey, func(l *explain.Ledger) bool { return len(l.Elections) == 0 })
 		if err != nil {
 			fmt.Fprintf(s.Err, "Warning: the elections are left out, because the metadata log cannot be read: %v\n", err)
 			return command.Exit(1)

@@ -47,7 +47,10 @@ func (from source) survey(ctx context.Context, s *command.Streams) (*health.Surv
 }
 
 // history is ledger for a command that can do without it. The controllers are often out of a tool's reach.
-func (from source) history(ctx context.Context, s *command.Streams, needsOlder func(*explain.Ledger) bool) (*explain.Ledger, error) {
+func (from source) history(ctx context.Context, s *command.Streams, survey *health.Survey, needsOlder func(*explain.Ledger) bool) (*explain.Ledger, error) {
+	if survey.ControllerBarrier != nil {
+		return nil, survey.ControllerBarrier
+	}
 	from.hurry = cmp.Or(from.ownTimeout(), admin.ShortTime)
 	return from.ledger(ctx, s, needsOlder)
 }
@@ -69,7 +72,7 @@ func gather(ctx context.Context, s *command.Streams, cmd *cobra.Command, what fu
 	}
 	e.unread = errors.New("no active controller has described the quorum to this tool")
 	if q := e.survey.Quorum; q != nil && q.Leader != diagnosis.NoNode {
-		e.ledger, e.unread = from.history(ctx, s, func(l *explain.Ledger) bool { return !what(l).AllWell })
+		e.ledger, e.unread = from.history(ctx, s, e.survey, func(l *explain.Ledger) bool { return !what(l).AllWell })
 	}
 	if e.unread != nil && e.survey.Image == nil {
 		e.survey.PrintFindings(s.Out, cmd, func(diagnosis.Finding) bool { return true })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	durations "github.com/ottla-io/ottla/internal/duration"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
@@ -26,7 +27,7 @@ func newList(s *command.Streams) *cobra.Command {
 		table := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "MIRROR\tSTATE\tTOPICS\tLAG\tLAG-TIME\tPROBLEMS\tSOURCE")
 		for _, m := range mirrors {
-			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics), number(totalLag(m)), duration(longestLagMs(m)),
+			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics)+m.HiddenTopics, number(totalLag(m)), duration(longestLagMs(m)),
 				len(m.Problems), command.Printable(strings.Join(m.Source, ",")))
 		}
 		return table.Flush()
@@ -35,6 +36,9 @@ func newList(s *command.Streams) *cobra.Command {
 
 // totalLag returns the lag of the partitions that are not promoted, or -1 if one is unknown.
 func totalLag(m mirrorapi.Mirror) (lag int64) {
+	if m.HiddenTopics > 0 {
+		return -1
+	}
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			if p.State != mirrorapi.Promoted && p.Lag < 0 {
@@ -46,9 +50,12 @@ func totalLag(m mirrorapi.Mirror) (lag int64) {
 	return lag
 }
 
-// longestLagMs returns -1 if no partition has a lag.
+// longestLagMs returns -1 if no partition has a lag, or if some are hidden.
 func longestLagMs(m mirrorapi.Mirror) int64 {
 	longest := int64(-1)
+	if m.HiddenTopics > 0 {
+		return longest
+	}
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			longest = max(longest, p.LagMs)
@@ -104,6 +111,9 @@ func (r *run) print(m mirrorapi.Mirror) error {
 	}
 	if m.LocalRetentionMs > 0 {
 		fmt.Fprintf(r.Out, "Tiering:   local retention %v\n", durations.Millis(m.LocalRetentionMs))
+	}
+	if m.HiddenTopics > 0 {
+		fmt.Fprintf(r.Out, "Hidden:    %s that you may not describe\n", plural.Count(m.HiddenTopics, "topic"))
 	}
 	for _, problem := range m.Problems {
 		fmt.Fprintf(r.Out, "Problem:   %s\n", command.Printable(problem))

@@ -48,6 +48,9 @@ func (r *run) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if m.HiddenTopics > 0 && len(only) == 0 {
+		return fmt.Errorf("mirror %s has topics that you may not describe; get Read and DescribeConfigs on them, or name the others with --topic", m.Name)
+	}
 	for _, name := range only {
 		if !slices.ContainsFunc(m.Topics, func(t mirrorapi.Topic) bool { return t.Name == name }) {
 			return fmt.Errorf("mirror %s has no topic %q", m.Name, name)

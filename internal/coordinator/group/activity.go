@@ -103,6 +103,9 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 		p.Dropouts = dropouts
 	}
 	for _, e := range events {
+		if e.isStart && nowMs-e.atMs <= latelyMs {
+			p.StartsAgo = append(p.StartsAgo, duration.Millis(nowMs-e.atMs))
+		}
 		if nowMs-e.atMs > recentMs && p.Dropouts == nil {
 			continue
 		}

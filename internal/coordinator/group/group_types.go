@@ -33,6 +33,7 @@ type anyGroup interface {
 	isEmpty() bool
 	subscribedTo(topic string) bool
 	memberCount() int
+	owners() ownerFinder
 	lastChangeMs() int64 // when the group's members or its state last changed
 }
 

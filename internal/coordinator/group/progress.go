@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -144,6 +145,7 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 	p.Members = g.memberCount()
 	list := shortlist[condition.Backlog]{perOrder: partitionsPerOrder}
 	isFirst := true
+	members := sync.OnceValue(func() *memberProgress { return s.memberProgressOf(g, nowMs) }) // few groups need it
 	s.eachOffset(g, ends, nowMs, func(topic string, e offsetEntry, end, stillMs int64) {
 		still := duration.Millis(stillMs)
 		if isFirst || still < p.Still {
@@ -153,7 +155,10 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 		if e.offset < end {
 			p.Lag += end - e.offset
 			b := condition.Backlog{Topic: topic, Partition: e.partition, Offset: e.offset, End: end, Still: still}
-			list.offer(ranked[condition.Backlog]{b, end - e.offset, stillLag(end-e.offset, stillMs)})
+			if still >= condition.BehindAfter {
+				members().addOwner(&b)
+			}
+			list.offer(ranked[condition.Backlog]{b, end - e.offset, stillLag(end-e.offset, b.OwnerStill.Milliseconds())})
 		}
 	})
 	for _, c := range list.chosen() {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestARepeatedCommitDoesNotMoveAnOffset(t *testing.T) {
@@ -111,5 +113,25 @@ func TestOnlyAMemberThatKeepsRunningDropsOut(t *testing.T) {
 		if got != c.want || p.Rebalances != 5 {
 			t.Errorf("%s: %+v", name, p)
 		}
+	}
+}
+
+func TestAnOffsetThatMovesExcusesOnlyItsOwnMember(t *testing.T) {
+	const nowMs = 1_000_000
+	assigned := func(id string, partitions ...int32) *member {
+		a := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: partitions}}}
+		return &member{id: id, assignment: a.AppendTo(nil)}
+	}
+	g := &classicGroup{id: "g", state: stable, subscribedTopics: map[string]struct{}{"t": {}}, members: []*member{assigned("replays", 0, 1), assigned("hangs", 2, 3)}}
+	s := &shard{offsets: newOffsets()}
+	for partition, stillMs := range []int64{200_000, 3000, 90_000, 100_000} {
+		s.offsets.putCommitted("g", "t", int32(partition), offset{offset: 1, commitTimeMs: nowMs - stillMs, expireTimeMs: -1})
+	}
+	got := make([]string, 4)
+	for _, b := range s.progressOf(g, nil, Ends{"t": {0: 9, 1: 9, 2: 9, 3: 9}}, nowMs).Backlogs {
+		got[b.Partition] = fmt.Sprint(b.Owner.Member, " ", b.OwnerStill)
+	}
+	if want := []string{"replays 3s", " 0s", "hangs 1m30s", "hangs 1m30s"}; !slices.Equal(got, want) {
+		t.Errorf("the owners and their times are %q, want %q", got, want)
 	}
 }

@@ -24,6 +24,7 @@ type brokerCard struct {
 	Counts                      diagnosis.BrokerCounts
 	SinceHeartbeat, SessionLeft time.Duration
 	MetadataLag                 int64
+	Problems                    []problem
 	SessionBar                  string `json:"-"`
 }
 
@@ -46,6 +47,7 @@ func (r *request) brokerCard(b *image.Broker) brokerCard {
 		State: valueOr(r.cluster.status(b.ID)).State, Trouble: r.cluster.trouble(b.ID), Counts: valueOr(r.census().Brokers[b.ID]),
 		SinceHeartbeat: -1, SessionLeft: -1, MetadataLag: -1, SessionBar: "0",
 	}
+	c.Problems = r.problemsOfBroker(b.ID)
 	if b.Fenced {
 		state, reason, _ := r.ledger().Condition(b.ID)
 		c.Registration, c.Reason = "fenced", "It "+state+": "+reason+"."

@@ -31,6 +31,7 @@ const (
 var (
 	errNoLogin = errors.New("no valid password or session")
 	errBusy    = errors.New("too many logins wait")
+	errNoUsers = errors.New("this node cannot check the password now, because it has not loaded the cluster's users; start a majority of the controllers, and try again")
 )
 
 // logins holds the sessions of a console.
@@ -94,7 +95,7 @@ func (c *Console) authenticate(n *node.Node, r *http.Request) (user string, err 
 	return s.user, nil
 }
 
-// checkPassword returns errNoLogin for a wrong password, and errBusy for one that it did not check.
+// checkPassword returns errNoLogin for a wrong password, and errBusy or errNoUsers for one that it did not check.
 func (c *Console) checkPassword(n *node.Node, r *http.Request, user, password string) (credential, error) {
 	if !acquire(r.Context(), c.logins.checking) {
 		return nil, errBusy
@@ -103,6 +104,10 @@ func (c *Console) checkPassword(n *node.Node, r *http.Request, user, password st
 	delay := time.After(failureDelay) // started first, so that the time does not tell whether the user exists
 	if plain := plainCredential(user, password); plain(n) {
 		return plain, nil
+	}
+	if !n.HasMetadata() {
+		<-delay // the password may have been a guess at a PLAIN user's
+		return nil, errNoUsers
 	}
 	if scram := scramCredential(n, user, password); scram != nil {
 		return scram, nil
@@ -177,8 +182,7 @@ func (l *logins) add(s session) (token string) {
 }
 
 type loginForm struct {
-	Next   string
-	Failed bool
+	Next, User, Failure string
 }
 
 func (c *Console) askToLogIn(w http.ResponseWriter, form loginForm) {
@@ -195,8 +199,12 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		refuseBusy(w)
 		return
 	}
+	if errors.Is(err, errNoUsers) {
+		c.send(w, renderHTML(http.StatusServiceUnavailable, "login", loginForm{next, user, sentence(err.Error())}))
+		return
+	}
 	if err != nil {
-		c.askToLogIn(w, loginForm{next, true})
+		c.askToLogIn(w, loginForm{next, user, "The user name or the password is wrong."})
 		return
 	}
 	c.log().Info("Console login", "user", user, "peer", r.RemoteAddr)

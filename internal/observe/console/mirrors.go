@@ -9,7 +9,6 @@ import (
 
 	durations "github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
@@ -35,9 +34,9 @@ type mirrorCard struct {
 	Throttle                   int64 // bytes per second and broker; 0 is no limit
 	Topics                     int
 	mirrorLag
-	// Problems can name any topic or group, so they need Describe on all topics of the mirror.
-	Problems       []string
-	ProblemsHidden bool `json:",omitempty"`
+	Problems []string
+	// HiddenTopics counts those of its Topics that the user may not describe.
+	HiddenTopics int `json:",omitempty"`
 
 	def mirrorledger.Definition
 	sum mirror.TopicOverview
@@ -97,14 +96,18 @@ func (r *request) mirrors() page {
 		}
 		sum := sumUpMirrorTopic(entry.Mirror, local, replies)
 		card.sum.Add(sum)
-		if card.Topics++; r.mayTopic(acl.Describe, name) {
+		card.Topics++
+		if mirror.MaySeeTopic(r.access, name) {
 			p.Topics = append(p.Topics, mirrorTopicRow{entry.Mirror, name, sum.Cause, mirrorLagOf(sum)})
-		} else if len(card.Problems) > 0 {
-			card.Problems, card.ProblemsHidden = nil, true
+		} else {
+			card.HiddenTopics++
 		}
 	}
 	for _, card := range p.Mirrors {
 		card.finish()
+		if len(card.Problems) > 0 && !mirror.MayReadProblems(r.access, r.img) {
+			card.Problems = []string{sentence(mirror.HiddenProblems)}
+		}
 	}
 	slices.SortStableFunc(p.Topics, func(a, b mirrorTopicRow) int { return mirror.CompareStates(a.State, b.State) })
 	p.Gaps, p.Pager, p.Topics = gaps(replies), r.pager(len(p.Topics)), p.Topics[min(r.skip(), len(p.Topics)):]

@@ -10,9 +10,9 @@ import (
 )
 
 type overviewPage struct {
-	Summary             string
-	Troubles            string // see diagnosis.Summary
-	Problems            []problem
+	verdict
+	// Notes counts the further findings, which only the page of problems shows.
+	Notes               int
 	Leader, Epoch       int32
 	Brokers, Up, Topics int
 	Partitions          diagnosis.Counts
@@ -37,9 +37,9 @@ func (r *request) home() page {
 
 func (r *request) overview() page {
 	s := r.cluster
-	problems, summary := r.problems(true /* withHistory */)
+	all := r.verdict(true /* withHistory */)
 	o := overviewPage{
-		Troubles: summary.Troubles, Problems: serious(problems), Leader: s.Leader, Epoch: s.Epoch, Events: r.events(),
+		verdict: all, Leader: s.Leader, Epoch: s.Epoch, Events: r.events(),
 		Brokers: len(slices.Collect(r.img.Cluster.Brokers())), Up: len(slices.DeleteFunc(r.unfencedBrokers(), s.silent)),
 		Topics: r.img.Topics.Len(), Partitions: r.census().Counts,
 		Charts: []chart{
@@ -49,11 +49,9 @@ func (r *request) overview() page {
 			newChart("Replication", s.traffic, byteRate, func(t trafficSample) int64 { return t.Replication }),
 		},
 	}
-	if len(o.Problems) == 0 {
-		o.Summary = fmt.Sprintf("Healthy: %d of %s, %d of %s, every partition in sync.", s.votersUp(), plural(len(s.Voters), "voter"), o.Up, plural(o.Brokers, "broker"))
-	}
-	command := r.command("metadata-quorum", "describe", "--status")
-	return page{Title: "Overview", template: "overview", data: o, Gaps: r.applications().gaps, Command: command}
+	o.Problems = serious(all.Problems)
+	o.Notes = len(all.Problems) - len(o.Problems)
+	return page{Title: "Overview", template: "overview", data: o, Command: r.command("health")}
 }
 
 func newChart(name string, samples []trafficSample, format func(int64) string, value func(trafficSample) int64) chart {

@@ -82,7 +82,7 @@ func (r *request) partition(t *image.Topic, index int32) page {
 	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, state.Replicas, inspect.Range{Topic: t.Name, First: index, Count: 1})
 	leader := replies.leader(index, state)
 	p := partitionPage{
-		Topic: t.Name, Partition: r.partitionRow(index, state, need, leader), MinISR: need, LastStable: -1,
+		Topic: t.Name, Partition: r.partitionRow(t.Name, index, state, need, leader), MinISR: need, LastStable: -1,
 		Producers: r.producers(t.Name, index, leader), MayRead: r.mayTopic(acl.Read, t.Name),
 	}
 	if leader != nil {

@@ -1,21 +1,37 @@
 package console
 
 import (
+	"context"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
+	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/survey"
 )
+
+// verdict is what ottla health says, as the pages show it. Tone is good, warn or bad.
+type verdict struct {
+	Status         survey.Status
+	Tone, Headline string
+	Problems       []problem
+	Releases       string
+	NotChecked     []string
+}
 
 // problem is a finding as the pages show it. Tone is bad, warn or plain.
 type problem struct {
+	Severity         string
+	Kind             diagnosis.Kind
+	Node             *int32
 	Tone, Title, URL string
 	Reason, Remedy   string
 	Affected         diagnosis.Affected
+	// PartitionsURL lists all affected partitions.
+	PartitionsURL string `json:",omitempty"`
 	// Row is the finding's row in the table of groups, or nil. With IsOnlyARow, the page shows nothing else of it.
 	Row        *diagnosis.GroupRow `json:",omitempty"`
 	IsOnlyARow bool                `json:",omitempty"`
@@ -33,69 +49,93 @@ func groupRows(all []problem) []problem {
 
 // serious leaves out what is part of normal operation.
 func serious(all []problem) []problem {
-	return slices.DeleteFunc(all, func(p problem) bool { return p.Tone == "plain" })
+	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.Tone == "plain" })
 }
 
-// problems reads the metadata log only if it is to say since when a broker is down.
-func (r *request) problems(withHistory bool) (all []problem, _ diagnosis.Summary) {
-	o := r.observation()
-	if withHistory {
-		o.History = r.ledger
-	}
-	findings, summary := o.Diagnose()
-	for _, f := range findings {
-		p := problem{Tone: toneOf(f), Title: f.Title, Reason: sentences(f.Evidence), Remedy: sentences(f.Remedies), Affected: f.Affected}
-		p.Row, p.IsOnlyARow = f.Row(), f.IsOnlyARow()
-		if f.IsAboutQuorum() {
-			p.URL = "/quorum"
-		} else if f.Group != nil {
-			p.URL = "/group?id=" + url.QueryEscape(f.Group.ID)
-		} else if f.Node != nil && r.img.Cluster.Broker(*f.Node) != nil {
-			p.URL = fmt.Sprintf("/brokers/%d", *f.Node)
+// judgement is a request's survey, with the verdict on it.
+type judgement struct {
+	survey *survey.Survey
+	survey.Verdict
+}
+
+// judge surveys the cluster once for a request, whose user may describe the cluster. It reads the metadata log only if it
+// is to say since when a broker is down.
+func (r *request) judge(withHistory bool) *judgement {
+	if r.judgement == nil {
+		s := survey.Take(context.WithoutCancel(r.ctx), newWay(r), true /* withApplications */) // other requests reuse the groups
+		s.IsHidden = func(topic string) bool { return !r.mayTopic(acl.Describe, topic) }
+		if withHistory {
+			s.History = r.ledger
 		}
-		all = append(all, p)
+		r.judgement = &judgement{s, s.Judge()}
 	}
-	return all, summary
+	return r.judgement
+}
+
+func (r *request) verdict(withHistory bool) verdict {
+	j := r.judge(withHistory)
+	v := verdict{Status: j.Status, Tone: "warn", Headline: j.Headline(), Releases: j.survey.Releases().String(), NotChecked: j.survey.NotChecked}
+	for _, f := range j.Findings {
+		v.Problems = append(v.Problems, r.problemOf(f))
+	}
+	switch {
+	case j.Status == survey.Healthy:
+		v.Tone = "good"
+	case j.Status == survey.Unhealthy && j.Findings[0].Severity == diagnosis.Outage:
+		v.Tone = "bad"
+	}
+	return v
+}
+
+// problemsOfBroker selects the findings about one broker.
+func (r *request) problemsOfBroker(id int32) (all []problem) {
+	for _, f := range r.judge(true /* withHistory */).Findings {
+		if f.IsAbout(id) {
+			all = append(all, r.problemOf(f))
+		}
+	}
+	return all
+}
+
+func (r *request) problemOf(f diagnosis.Finding) problem {
+	p := problem{
+		Severity: f.Severity.String(), Kind: f.Kind, Node: f.Node, Tone: toneOf(f), Title: f.Title,
+		Reason: sentences(f.Evidence), Remedy: sentences(f.Remedies), Affected: f.Affected, Row: f.Row(), IsOnlyARow: f.IsOnlyARow(),
+	}
+	switch {
+	case f.IsAboutQuorum():
+		p.URL = "/quorum"
+	case f.IsAboutMirrors():
+		p.URL = "/mirrors"
+	case f.Group != nil:
+		p.URL = "/group?id=" + url.QueryEscape(f.Group.ID)
+	case f.Node != nil && r.img.Cluster.Broker(*f.Node) != nil:
+		p.URL = fmt.Sprintf("/brokers/%d", *f.Node)
+	case f.Node != nil:
+		p.URL = "/quorum"
+	}
+	if f.Affected.Partitions > 0 {
+		p.PartitionsURL = "/problems/partitions?of=" + url.QueryEscape(nameOf(f))
+	}
+	return p
+}
+
+// nameOf identifies a finding that has partitions, as in "disk_full-3".
+func nameOf(f diagnosis.Finding) string {
+	if f.Node == nil {
+		return string(f.Kind)
+	}
+	return fmt.Sprintf("%s-%d", f.Kind, *f.Node)
 }
 
 func toneOf(f diagnosis.Finding) string {
 	switch {
 	case f.Severity == diagnosis.Outage:
 		return "bad"
-	case f.Severity == diagnosis.Degraded, f.Severity == diagnosis.Failing, f.Severity == diagnosis.Risk && f.IsCondition():
+	case f.Severity < diagnosis.Risk, f.Severity == diagnosis.Risk && (f.IsCondition() || f.IsInHeadline()):
 		return "warn"
 	}
 	return "plain"
-}
-
-func (r *request) observation() *diagnosis.Observation {
-	s, applications := r.cluster, r.applications()
-	o := &diagnosis.Observation{
-		Groups: applications.groups, Listeners: diagnosis.ByListener(r.node.Node().Layout().Endpoints),
-		Image: r.img, Census: r.census(), Quorum: &diagnosis.Quorum{Leader: s.Leader, Epoch: s.Epoch},
-		IsHidden: func(topic string) bool { return !r.mayTopic(acl.Describe, topic) },
-	}
-	for _, id := range s.Voters {
-		v := diagnosis.Voter{ID: id, IsSilent: s.silent(id)}
-		if v.IsSilent {
-			v.State = fmt.Sprintf("Voter %d: %s", id, s.trouble(id))
-		}
-		o.Quorum.Voters = append(o.Quorum.Voters, v)
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.nodes)) {
-		n := diagnosis.Node{ID: id, IsController: r.img.Cluster.Broker(id) == nil}
-		if status := s.status(id); status != nil {
-			n.Report = new(status.Conditions)
-			n.Report.Clients = applications.clients[id]
-		} else if s.silent(id) {
-			n.Failure = &diagnosis.Failure{Step: diagnosis.Response, Detail: s.trouble(id)}
-		}
-		o.Nodes = append(o.Nodes, n)
-		if !n.IsController && o.Census.Brokers[id] == nil && o.Census.Partitions > 0 {
-			o.Emptied = append(o.Emptied, id)
-		}
-	}
-	return o
 }
 
 // sentences keeps the case of a phrase that starts with a name, such as that of a setting or a partition.
@@ -118,10 +158,40 @@ func sentence(s string) string {
 }
 
 func (r *request) problemsPage() page {
-	problems, _ := r.problems(true /* withHistory */)
-	gaps := r.applications().gaps
-	if !r.access.MayCluster(acl.Alter) {
-		gaps = append(slices.Clone(gaps), "Not checked: "+diagnosis.PartialRefusals+".")
+	return page{Title: "Problems", template: "problems", data: r.verdict(true /* withHistory */), Command: r.command("health")}
+}
+
+type affectedPage struct {
+	Problem    problem
+	Partitions []affectedRow
+	// Unlisted counts the partitions whose topic the user may not describe, or that a node has only counted.
+	Unlisted int
+	Pager    pager
+}
+
+type affectedRow struct {
+	Topic             string
+	Partition, Leader int32
+	State             string
+	Replicas, ISR     []int32
+}
+
+// affectedPartitions lists all partitions of one finding.
+func (r *request) affectedPartitions() page {
+	j := r.judge(true /* withHistory */)
+	p := page{Title: "Partitions", Parents: []link{{"Problems", "/problems"}}, template: "affected", Command: r.command("health")}
+	at := slices.IndexFunc(j.Findings, func(f diagnosis.Finding) bool { return f.Affected.Partitions > 0 && nameOf(f) == r.query.Get("of") })
+	if at < 0 {
+		p.data = (*affectedPage)(nil)
+		return p
 	}
-	return page{Title: "Problems", template: "problems", data: problems, Gaps: gaps, Command: r.command("health")}
+	f := j.Findings[at]
+	all := j.survey.PartitionsOf(f)
+	data := &affectedPage{Problem: r.problemOf(f), Unlisted: f.Affected.Partitions - len(all), Pager: r.pager(len(all))}
+	for _, a := range all[min(r.skip(), len(all)):min(r.skip()+inspect.PageSize, len(all))] {
+		state := r.img.Topics.Partition(a.Name.Topic, a.Name.Partition)
+		data.Partitions = append(data.Partitions, affectedRow{a.Name.Topic, a.Name.Partition, state.Leader, a.State, state.Replicas, state.ISR})
+	}
+	p.data = data
+	return p
 }

@@ -100,8 +100,7 @@ func (r *request) menu(p page) (items []menuItem) {
 	if operator {
 		add("Overview", "/", "o")
 		add("Problems", "/problems", "p")
-		problems, _ := r.problems(false /* withHistory */)
-		items[1].Count = len(serious(problems))
+		items[1].Count = len(serious(r.verdict(false /* withHistory */).Problems))
 		add("Quorum", "/quorum", "q")
 		add("Metadata log", "/metadata-log", "m")
 		add("Brokers", "/brokers", "b")
@@ -223,7 +222,7 @@ func tone(state string) string {
 		return "good"
 	case "Leader", "leader", "Ongoing":
 		return "accent"
-	case "fenced", "offline", "under min ISR", "killed", "log directory offline":
+	case "fenced", "offline", "unwritable", "under min ISR", "killed", "log directory offline":
 		return "bad"
 	case "Empty", "Dead", "CompleteAbort", "stopped", inspect.ErrUnsupported.Error():
 		return "plain"

@@ -26,6 +26,7 @@ func (c *Console) routes() http.Handler {
 		"GET /{$}":                            (*request).home,
 		"GET /overview":                       ofCluster((*request).overview),
 		"GET /problems":                       ofCluster((*request).problemsPage),
+		"GET /problems/partitions":            ofCluster((*request).affectedPartitions),
 		"GET /quorum":                         ofCluster((*request).quorum),
 		"GET /metadata-log":                   ofCluster((*request).metadataLog),
 		"GET /brokers":                        ofCluster((*request).brokers),
@@ -98,6 +99,7 @@ type request struct {
 	cluster *snapshot
 
 	explainer *explain.Ledger // see ledger
+	judgement *judgement      // see judge
 }
 
 type builder func(*request) page
@@ -140,6 +142,8 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 	switch r.user, err = c.authenticate(r.node.Node(), hr); {
 	case errors.Is(err, errBusy):
 		refuseBusy(w)
+	case errors.Is(err, errNoUsers):
+		http.Error(w, sentence(err.Error()), http.StatusServiceUnavailable)
 	case err != nil && r.wantsJSON():
 		w.Header().Set("WWW-Authenticate", `Basic realm="Ottla", charset="UTF-8"`)
 		http.Error(w, "A user name and password are required.", http.StatusUnauthorized)
@@ -175,6 +179,9 @@ func (r *request) render(build builder) (out response) {
 	r.identify()
 	r.cluster = r.c.watcher.snapshot(r.node)
 	r.img = r.node.Node().Image()
+	if a := r.node.Node().Authorizer(); a != nil && !a.Ready(r.viewer.Principal) {
+		return r.frame(failed(http.StatusServiceUnavailable, "This node cannot check your rights now, because it has not loaded the ACLs. Start a majority of the controllers."))
+	}
 	r.restoreTopicSuffix()
 	return r.frame(build(r))
 }

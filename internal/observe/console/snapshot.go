@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/raft"
 )
@@ -32,6 +34,8 @@ type snapshot struct {
 	traffic []trafficSample   // oldest first
 
 	uninspectable []int32 // the nodes that run Kafka or an old release, sorted
+	unwritable    diagnosis.UnwritableByLeader
+	foreignQuorum *condition.Quorum // the description of a leader that is uninspectable, or nil
 }
 
 // history is the steps of one voter.
@@ -69,18 +73,23 @@ func takeSnapshot(i *inspect.Inspector, before *snapshot) *snapshot {
 		all = append(all, b.ID)
 	}
 	slices.Sort(all)
+	s.unwritable = diagnosis.UnwritableByLeader{}
 	have := map[int32]int64{}
 	for _, id := range s.Voters {
 		have[id] = before.history[id].end()
 	}
 	for _, reply := range inspect.Status.AskAll(context.Background(), i, slices.Compact(all), have) {
 		s.nodes[reply.Node] = reply
+		s.unwritable.Add(reply.Node, &reply.Value.Conditions)
 		if errors.Is(reply.Err, inspect.ErrUnsupported) {
 			s.uninspectable = append(s.uninspectable, reply.Node)
 		}
 	}
 	s.at = time.Now()
 	s.findLeader(n.Quorum().LeaderAndEpoch())
+	if slices.Contains(s.uninspectable, s.Leader) {
+		s.foreignQuorum = i.DescribeQuorum(context.Background(), s.Leader)
+	}
 	s.extendHistory(before, began)
 	if began.Sub(before.at) < unwatched {
 		s.traffic = append(slices.Clone(last(before.traffic, maxSamples-1)), s.trafficSince(before))
@@ -116,10 +125,7 @@ func errorText(err error) string {
 }
 
 // silent is false for a node that runs but cannot be inspected.
-func (s *snapshot) silent(id int32) bool {
-	err := s.nodes[id].Err
-	return errors.As(err, new(inspect.SilentError)) || err != nil && id == s.self
-}
+func (s *snapshot) silent(id int32) bool { return inspect.IsSilence(s.nodes[id].Err) }
 
 func (s *snapshot) votersUp() int {
 	return len(slices.DeleteFunc(slices.Clone(s.Voters), s.silent))

@@ -98,8 +98,9 @@ type producerRow struct {
 	replica.Producer
 }
 
-func (r *request) partitionRow(index int32, p *image.Partition, minISR int, leader *inspect.Replica) partitionRow {
-	row := partitionRow{index, p.Leader, p.LeaderEpoch, diagnosis.PartitionState(p, r.minISRRule(), minISR), p.Replicas, p.ISR, p.ELR, -1, -1, -1}
+func (r *request) partitionRow(topic string, index int32, p *image.Partition, minISR int, leader *inspect.Replica) partitionRow {
+	state := r.census().StateOf(diagnosis.Partition{Topic: topic, Partition: index}, p, minISR)
+	row := partitionRow{index, p.Leader, p.LeaderEpoch, state, p.Replicas, p.ISR, p.ELR, -1, -1, -1}
 	if leader != nil {
 		row.LogStart, row.HighWatermark, row.Size = leader.LogStart, leader.HighWatermark, leader.Size
 	}
@@ -128,7 +129,7 @@ func (r *request) topic(t *image.Topic) page {
 	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, r.unfencedBrokers(), inspect.Range{Topic: t.Name, First: first, Count: inspect.PageSize})
 	for index := first; index < first+inspect.PageSize && t.Partition(index) != nil; index++ {
 		leader := replies.leader(index, t.Partition(index))
-		p.Partitions = append(p.Partitions, r.partitionRow(index, t.Partition(index), p.MinISR, leader))
+		p.Partitions = append(p.Partitions, r.partitionRow(t.Name, index, t.Partition(index), p.MinISR, leader))
 		p.Producers = append(p.Producers, r.producers(t.Name, index, leader)...)
 	}
 	slices.SortStableFunc(p.Producers, func(a, b producerRow) int { return int(min(b.TxnStart, 0) - min(a.TxnStart, 0)) }) // open ones first

@@ -44,7 +44,8 @@ var FatalReasons = []condition.Reason{
 // endsWork leaves out the requests that clients send in case they are allowed: monitors describe whatever they have
 // found, and frameworks create their topics at each start.
 func endsWork(r Refusal) bool {
-	return slices.Contains(FatalReasons, r.Reason) && r.Request != "CreateTopics" && !strings.Contains(r.Request, "Describe")
+	isFatal := slices.Contains(FatalReasons, r.Reason) || r.Reason == condition.RepeatedNonce // which the metric counts as a failed login
+	return isFatal && r.Request != "CreateTopics" && !strings.Contains(r.Request, "Describe")
 }
 
 const (
@@ -58,6 +59,8 @@ const (
 var advices = map[condition.Reason]advice{
 	condition.FailedLogin: {what: "its login fails",
 		remedy: "correct the client's credentials, sasl.mechanism or security.protocol, as the node's reason shows; or restore the user's credential on the cluster"},
+	condition.RepeatedNonce: {what: "its library sends a faulty SCRAM message",
+		remedy: "upgrade the client to librdkafka 2.6.1 or later; kcat -V shows its release. Another password does not help, and Kafka refuses that message too"},
 	condition.FailedTLS: {what: "its TLS handshake fails",
 		remedy: "correct the client's security.protocol, truststore or keystore, or the listener's certificate, as the node's reason shows"},
 	condition.IncompleteTLS: {what: "it offers no certificate, or no usable TLS",

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +16,8 @@ const MaxEvidence = 3
 
 func severityOf(d condition.Description) Severity {
 	switch d.Kind {
-	case condition.AwaitingReplicas, condition.DiskFull, condition.DiskStalled, condition.TopicCreationFailing, condition.ConnectionLimit:
+	case condition.AwaitingReplicas, condition.DiskFull, condition.DiskStalled, condition.TopicCreationFailing, condition.ConnectionLimit,
+		condition.RemoteMetadataUnusable:
 		return Outage
 	case condition.UnsafeSetting, condition.DoubtedLogStart, condition.SegmentsSetAside, condition.BalancerPaused, condition.BalancerBlocked:
 		return Risk
@@ -27,27 +29,83 @@ func severityOf(d condition.Description) Severity {
 	}
 }
 
-// conditionFindings returns one finding for each node and kind of condition, and those about disk space.
+// raised is the conditions of one kind that become one finding.
+type raised struct {
+	conditions []condition.Condition
+	omitted    int
+	nodes      []int32
+}
+
+func (r *raised) add(node int32, conditions []condition.Condition, omitted int) {
+	r.nodes = append(r.nodes, node)
+	r.omitted += omitted
+	for _, c := range conditions {
+		isRepeated := func(known condition.Condition) bool { return known.Subject == c.Subject && known.Detail == c.Detail }
+		if !slices.ContainsFunc(r.conditions, isRepeated) {
+			r.conditions = append(r.conditions, c)
+		}
+	}
+}
+
+// isShared reports whether all brokers raise a kind for one cause, which is in none of them.
+func isShared(kind condition.Kind) bool {
+	return kind.IsOfMirror() || kind == condition.RemoteMetadataUnusable
+}
+
+// conditionFindings returns one finding for each node and kind of condition, one for each shared kind, and those about disk space.
 func (o *Observation) conditionFindings() (all []Finding) {
-	reports := o.Reports()
+	reports, shared := o.Reports(), map[condition.Kind]*raised{}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		byKind := map[condition.Kind][]condition.Condition{}
 		for _, c := range reports[id].Conditions {
 			byKind[c.Kind] = append(byKind[c.Kind], c)
 		}
 		for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-			all = append(all, o.conditionFinding(id, byKind[kind], reports[id].Omitted[kind]))
+			if isShared(kind) {
+				entry(shared, kind).add(id, byKind[kind], reports[id].Omitted[kind])
+			} else {
+				all = append(all, o.nodeFinding(id, reports[id], byKind[kind]))
+			}
 		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(shared)) {
+		f := o.conditionFinding(shared[kind].conditions, shared[kind].omitted)
+		f.brokers = shared[kind].nodes
+		all = append(all, f)
 	}
 	return append(all, o.diskFindings()...)
 }
 
-func (o *Observation) conditionFinding(node int32, conditions []condition.Condition, omitted int) Finding {
+// nodeFinding covers the conditions of one kind on one node.
+func (o *Observation) nodeFinding(node int32, report *condition.Report, conditions []condition.Condition) Finding {
+	first := conditions[0]
+	f := o.conditionFinding(conditions, report.Omitted[first.Kind])
+	f.Node, f.Title = &node, fmt.Sprintf("Node %d: %s", node, f.Title)
+	if first.Topic == "" && first.Directory != "" {
+		f.Next = describeLogDirs(node)
+	}
+	isDisk := first.Kind == condition.DiskFull || first.Kind == condition.DiskStalled
+	hasPartitions := slices.ContainsFunc(conditions, func(c condition.Condition) bool { return !report.IsMetadataOnly(c.Directory) })
+	switch {
+	case isDisk && hasPartitions:
+		f.affects(o.unwritableOn(node))
+	case isDisk:
+		describeMetadataDisk(&f, first.Kind)
+	case first.Kind == condition.ConnectionLimit:
+		f.Evidence = append(f.Evidence, o.holders(node)...)
+	}
+	return f
+}
+
+func (o *Observation) conditionFinding(conditions []condition.Condition, omitted int) Finding {
 	d := condition.Describe(conditions[0].Kind)
-	f := Finding{Severity: severityOf(d), Kind: Kind(d.Kind), Node: &node, Title: fmt.Sprintf("Node %d: %s", node, d.Summary)}
+	f := Finding{Severity: severityOf(d), Kind: Kind(d.Kind), Title: d.Summary}
 	for _, c := range conditions {
-		if (o.IsVerbose || len(f.Evidence) < MaxEvidence) && (c.Topic == "" || !o.hides(c.Topic)) {
+		if o.IsVerbose || len(f.Evidence) < MaxEvidence {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("since %s: %s", c.Since.UTC().Format(time.RFC3339), c.Evidence()))
+		}
+		if broker, err := strconv.ParseInt(c.Node, 10, 32); err == nil {
+			f.brokers = append(f.brokers, int32(broker))
 		}
 	}
 	if more := len(conditions) + omitted - len(f.Evidence); more > 0 {
@@ -56,17 +114,14 @@ func (o *Observation) conditionFinding(node int32, conditions []condition.Condit
 	if d.Remedy != "" {
 		f.Remedies = []string{d.Remedy}
 	}
-	if d.Kind == condition.ConnectionLimit {
-		f.Evidence = append(f.Evidence, o.holders(node)...)
-	}
 	if d.Kind == condition.DamagedReplica && slices.ContainsFunc(conditions, o.isOnlyCopy) {
 		f.Remedies = append(f.Remedies, onlyCopyIsDamaged)
 	}
 	switch c := conditions[0]; {
-	case c.Topic != "" && !o.hides(c.Topic):
+	case c.Topic != "":
 		f.Next = explainPartition(Partition{Topic: c.Topic, Partition: c.Partition})
-	case c.Directory != "":
-		f.Next = describeLogDirs(node)
+		f.affects(namedIn(conditions))
+		f.unnamed = omitted
 	case !o.IsVerbose:
 		f.Next = []string{"explain", "problems"}
 	}

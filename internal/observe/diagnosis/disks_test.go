@@ -18,7 +18,7 @@ func TestADiskIsANoteFromTheAlertsThresholdOn(t *testing.T) {
 		{-1, -1, nil, ""},
 		{1000, 1, full, Kind(condition.DiskFull)},
 	} {
-		o := Observation{Nodes: []Node{{ID: 1, Report: c.report, Volumes: []Volume{{"/data", c.total, c.free}}}}}
+		o := Observation{Nodes: []Node{{ID: 1, Report: c.report, Volumes: []condition.Volume{{Directory: "/data", TotalBytes: c.total, FreeBytes: c.free}}}}}
 		findings, _ := o.Diagnose()
 		var got Kind
 		for _, f := range findings {

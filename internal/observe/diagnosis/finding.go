@@ -45,7 +45,6 @@ const (
 	directoryOffline    Kind = "directory_offline"
 	noLeader            Kind = "no_leader"
 	replicaBehind       Kind = "replica_behind"
-	uncleanElection     Kind = "unclean_election"
 	reassignmentStuck   Kind = "reassignment_stuck"
 	reassignmentRuns    Kind = "reassignment_runs"
 	leaderNotPreferred  Kind = "leader_not_preferred"
@@ -79,6 +78,12 @@ type Finding struct {
 	// Refusals has some of the nodes' rows behind a finding about a client. Group is set in a finding about a group.
 	Refusals []Refusal
 	Group    *condition.GroupProgress
+
+	// selectors choose the partitions. isUncounted is set until Affected has them all, and unnamed counts further ones.
+	selectors   []selector
+	isUncounted bool
+	unnamed     int
+	brokers     []int32 // further ones that it is about, beside Node
 
 	isPast bool   // the client's failures have ended
 	gist   string // what the first line of a report adds for this finding; clients and groups are counted instead
@@ -152,6 +157,17 @@ func (f Finding) IsAboutQuorum() bool {
 	return slices.Contains([]Kind{separateClusters, separateQuorums, noVoters, fewerVoters, noController, voterBehind, nodesDenied, nodeLoginFails}, f.Kind)
 }
 
+// IsAboutMirrors reports whether a finding comes from the condition of a mirror.
+func (f Finding) IsAboutMirrors() bool { return condition.Kind(f.Kind).IsOfMirror() }
+
+// IsAbout reports whether a finding is about a node, whichever node has raised it.
+func (f Finding) IsAbout(node int32) bool {
+	return (f.Node != nil && *f.Node == node) || slices.Contains(f.brokers, node)
+}
+
+// IsInHeadline reports whether the first line of a report mentions the finding.
+func (f Finding) IsInHeadline() bool { return f.gist != "" }
+
 // IsBeyondMetadata reports whether a finding is a failure that the metadata does not show, and that affects one of the given
 // brokers. An unreachable address is an example, and so is a quorum without a leader.
 func (f Finding) IsBeyondMetadata(brokers []int32) bool {
@@ -194,8 +210,10 @@ var explanations = []struct {
 // that the list leaves out.
 func (o *Observation) Diagnose() ([]Finding, Summary) {
 	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
-		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.releaseFindings())
-	all = append(groupSymptoms(all), o.applicationFindings()...)
+		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.certificateFindings(), o.releaseFindings(), o.protectionFindings())
+	all = groupSymptoms(all)
+	o.countAffected(all)
+	all = append(all, o.applicationFindings()...)
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	summary := summarize(all)
 	if !o.IsVerbose {
@@ -229,6 +247,10 @@ func (f *Finding) absorb(symptom Finding) {
 		line += ": " + symptom.Affected.Summary()
 	}
 	f.Evidence = append(f.Evidence, line)
+	f.affects(symptom.selectors...)
+	if symptom.Node != nil {
+		f.brokers = append(f.brokers, *symptom.Node)
+	}
 	if symptom.Kind == brokerDown {
 		f.Affected = symptom.Affected
 		f.Next = symptom.Next

@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -25,6 +27,8 @@ type Observation struct {
 	// Listeners are the listeners that the observer does not use itself, and Groups the groups that are behind or keep rebalancing.
 	Listeners []Listener
 	Groups    []condition.GroupProgress
+	// Protected is the pattern of the protected topics, if the observer may read it.
+	Protected string
 
 	// History, if set, returns the metadata log.
 	History func() *explain.Ledger
@@ -44,7 +48,9 @@ type Node struct {
 	Failure      *Failure
 	ClusterID    string
 	Report       *condition.Report
-	Volumes      []Volume // of a broker's log directories
+	Volumes      []condition.Volume
+	// Obstacle says what has prevented a report, if neither a Failure nor the user's rights have.
+	Obstacle string
 	// QuorumError says why a broker got no description of the quorum from an active controller.
 	QuorumError string
 }
@@ -106,6 +112,14 @@ func (n Node) Self() *condition.Identity {
 	}
 	return n.Report.Identity
 }
+
+// IsForeign reports whether a node responds but makes no reports, like a node of Apache Kafka.
+func (n Node) IsForeign() bool {
+	return n.Failure == nil && n.Report == nil && !n.IsDenied && n.Obstacle == ""
+}
+
+// Place is a node's address, or its id if the observer has reached it by no advertised address.
+func (n Node) Place() string { return cmp.Or(n.Address, fmt.Sprint("node ", n.ID)) }
 
 // Reports returns the nodes' reports by node id. The id is the one in the report, because an address can lead to another
 // node than the cluster advertises there.

@@ -38,15 +38,13 @@ func (o *Observation) partitionFindings() (all []Finding) {
 }
 
 func (o *Observation) findingOf(why cause, t *tally) Finding {
-	f := Finding{Severity: Degraded, Kind: why.kind, Affected: Affected{Counts: t.Counts}}
+	f := Finding{Severity: Degraded, Kind: why.kind, Affected: o.affectedOf(t), selectors: []selector{o.withCause(why)}}
 	if why.broker != NoNode {
 		f.Node = &why.broker
 		f.Next = []string{"explain", "broker", fmt.Sprint(why.broker)}
 	}
-	examples := slices.DeleteFunc(slices.Concat(t.examples[:]...), func(p Partition) bool { return o.hides(p.Topic) })
-	if len(examples) > 0 {
-		f.Affected.Examples = examples[:min(len(examples), maxExamples)]
-		f.Next = explainPartition(examples[0])
+	if len(f.Affected.Examples) > 0 {
+		f.Next = explainPartition(f.Affected.Examples[0])
 	}
 	o.describe(&f, why)
 	for _, topic := range slices.Sorted(maps.Keys(t.stoppedInternal)) {
@@ -82,9 +80,6 @@ func (o *Observation) describe(f *Finding, why cause) {
 	case noLeader:
 		f.Title = "Partitions have no leader, although their brokers run"
 		f.Remedies = []string{"see in a partition's explanation which election can bring it back"}
-	case uncleanElection:
-		f.Title = "Leaders recover from an unclean election"
-		f.Evidence = []string{"they may lack committed records"}
 	case reassignmentRuns:
 		f.Severity = Note
 		f.Title = "Reassignments are in progress"

@@ -28,7 +28,7 @@ func withPartition(t *testing.T, isKafka bool, replicas, adding []int32, more ..
 	if isKafka {
 		minISR.CountingAdded = []int32{1}
 	}
-	return &Observation{Image: img, Census: TakeCensus(img, minISR)}
+	return &Observation{Image: img, Census: TakeCensus(img, minISR, nil)}
 }
 
 var throttle = &metadata.ConfigRecord{ResourceType: image.ResourceTopic, ResourceName: "orders", Name: explain.FollowerThrottle, Value: new("*")}

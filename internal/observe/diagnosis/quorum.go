@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -57,9 +56,8 @@ func (o *Observation) lacksController() bool {
 // cutOffBrokers covers the brokers that could not get a description of the quorum from its leader. It leaves out a broker that
 // has raised the condition controller_unreachable, which is a finding already.
 func (o *Observation) cutOffBrokers() (all []Finding) {
-	isReported := func(c condition.Condition) bool { return c.Kind == condition.ControllerUnreachable }
 	for _, n := range o.Nodes {
-		if n.QuorumError == "" || n.ID == NoNode || (n.Report != nil && slices.ContainsFunc(n.Report.Conditions, isReported)) {
+		if n.QuorumError == "" || n.ID == NoNode || n.Report.Has(condition.ControllerUnreachable) {
 			continue
 		}
 		all = append(all, Finding{
@@ -79,7 +77,7 @@ func (o *Observation) unseenQuorum() []Finding {
 	var controllers []string
 	for _, n := range o.Nodes {
 		if n.QuorumError != "" {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("the broker at %s: %s", n.Address, n.QuorumError))
+			f.Evidence = append(f.Evidence, fmt.Sprintf("the broker at %s: %s", n.Place(), n.QuorumError))
 		}
 	}
 	if f.Evidence == nil {

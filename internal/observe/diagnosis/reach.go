@@ -83,6 +83,7 @@ func (o *Observation) unreachableBroker(n Node) Finding {
 	if o.Census != nil && o.Census.Brokers[n.ID] != nil && o.Census.Brokers[n.ID].Leaders > 0 {
 		f.Severity = Outage
 		f.Evidence = append(f.Evidence, fmt.Sprintf("partitions that it leads: %d", o.Census.Brokers[n.ID].Leaders))
+		f.affects(ledBy(n.ID))
 	}
 	if o.lacksController() {
 		f.Evidence = append(f.Evidence, "without an active controller, a broker that has stopped is not fenced either")
@@ -114,9 +115,11 @@ func (o *Observation) misdirected(n Node) []Finding {
 	default:
 		return nil
 	}
-	return []Finding{{
+	f := Finding{
 		Severity: Outage, Kind: wrongNode, Node: &n.ID, Title: fmt.Sprintf("Broker %d advertises an address that is not its own", n.ID),
 		Evidence: []string{evidence}, Remedies: []string{explain.AddressCure.String()},
 		Next: []string{"cluster", "list-endpoints"},
-	}}
+	}
+	f.affects(ledBy(n.ID))
+	return []Finding{f}
 }

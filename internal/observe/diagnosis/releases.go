@@ -41,8 +41,7 @@ func (o *Observation) Releases() Releases {
 		}
 	}
 	for _, n := range o.Nodes {
-		isForeign := n.Failure == nil && n.Report == nil && !n.IsDenied
-		all[n.ID] = Release{HasResponded: isForeign || all[n.ID].HasResponded}
+		all[n.ID] = Release{HasResponded: n.IsForeign() || all[n.ID].HasResponded}
 	}
 	for id, report := range o.Reports() {
 		release := Release{HasResponded: true}

@@ -44,7 +44,7 @@ func Attach(n *node.Node) *Inspector {
 	}
 	i.slots[searchStep.name] = make(chan struct{}, 1) // all searches together get one CPU
 	n.Server().OnInspect(i.serve)
-	n.Server().OnGroupSurvey(i.surveyGroups)
+	n.Server().OnReport(i.serveReport)
 	return i
 }
 

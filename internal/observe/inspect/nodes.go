@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/server"
 )
 
@@ -35,12 +36,13 @@ type NodeStatus struct {
 }
 
 // status includes the quorum's steps after the time that have gives for this node, if it gives one.
-func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeStatus, err error) {
-	if s.Quorum, err = i.quorumStatus(ctx); err != nil {
-		return s, err
+func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeStatus, _ error) {
+	if i.isClosed() {
+		return s, rpc.ErrClosed
 	}
-	s.Time, s.Conditions = i.n.Env().Now(), condition.NewReport(i.n.Conditions().All())
-	s.Conditions.Time, s.Conditions.Setbacks = s.Time, i.n.Conditions().Setbacks()
+	s.Quorum = i.quorumStatus(ctx)
+	s.Conditions = i.report(ctx)
+	s.Time = s.Conditions.Time
 	after, wanted := have[i.n.ID()]
 	s.Quorum.Steps = slices.DeleteFunc(s.Quorum.Steps, func(step raft.Step) bool { return !wanted || step.Time <= after })
 	if c := i.n.Controller(); c != nil && c.Active() {
@@ -56,16 +58,17 @@ func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeSta
 	return s, nil
 }
 
-// quorumStatus returns the zero status if the quorum waits for a stalled disk, so that the node can
-// still report that disk.
-func (i *Inspector) quorumStatus(ctx context.Context) (raft.Status, error) {
-	if !i.n.DiskStalled() {
-		return Await(ctx, i.n.Quorum().Status)
+// quorumStatus returns the zero status if the quorum does not respond, as when it waits for a stalled disk, so that the node
+// can still report that disk.
+func (i *Inspector) quorumStatus(ctx context.Context) raft.Status {
+	patience := Timeout * 2 / 5
+	if i.n.DiskStalled() {
+		patience = Timeout / 10
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout/4)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	status, _ := Await(ctx, i.n.Quorum().Status)
-	return status, nil
+	return status
 }
 
 // Broker describes a broker's directories, requests, clients and settings.

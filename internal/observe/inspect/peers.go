@@ -33,6 +33,12 @@ func (e SilentError) Error() string {
 	return fmt.Sprintf("no response for %s", max(time.Since(e.Since), time.Second).Truncate(time.Second))
 }
 
+// IsSilence reports whether an error means that no response has come. Any other error shows that the node runs, or says
+// nothing about it.
+func IsSilence(err error) bool {
+	return errors.As(err, new(SilentError)) || errors.Is(err, errBusy) || errors.Is(err, rpc.ErrClosed)
+}
+
 // peerKey has the API, because responses come in order and a query may wait for a ListOffsets.
 type peerKey struct {
 	node     int32
@@ -55,7 +61,7 @@ type peer struct {
 // the broker is still fenced.
 func (i *Inspector) route(node int32, api int16) (listener, addr string, err error) {
 	cfg, cluster := i.n.Config(), i.n.Image().Cluster
-	if name := cfg.ControllerListeners[0]; api == protocol.KeyInspect {
+	if name := cfg.ControllerListeners[0]; api == protocol.KeyInspect || api == protocol.KeyDescribeQuorum {
 		if addr := i.n.Quorum().ControllerAddress(node); addr != "" {
 			return name, addr, nil
 		}
@@ -108,6 +114,12 @@ func (i *Inspector) Close() {
 	for _, p := range i.peers {
 		p.client.Close()
 	}
+}
+
+func (i *Inspector) isClosed() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.closed
 }
 
 func (i *Inspector) send(ctx context.Context, node int32, req protocol.Request, version int16) (protocol.Response, error) {

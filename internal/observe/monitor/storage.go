@@ -22,3 +22,15 @@ func (c *collector) flushes(e *exposition) {
 	e.counter("ottla_log_journal_written_bytes_total", "Bytes written to the journals.", j.Bytes.Load())
 	e.counter("ottla_log_journal_overflows_total", "Commits that found a journal full, and fsynced their segments.", j.Overflows.Load())
 }
+
+// volumes reports the disk space of the log directories and of the metadata log.
+func (c *collector) volumes(e *exposition) {
+	total := e.family(gauge, "ottla_log_directory_size_bytes", "Size of the volume of a log directory, or of the metadata log.", "logDirectory")
+	usable := e.family(gauge, "ottla_log_directory_usable_bytes", "Free space on the volume of a log directory, or of the metadata log.", "logDirectory")
+	for _, v := range c.n.Volumes() {
+		if v.TotalBytes > 0 {
+			total(float64(v.TotalBytes), v.Directory)
+			usable(float64(v.FreeBytes), v.Directory)
+		}
+	}
+}

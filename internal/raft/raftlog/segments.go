@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -24,6 +25,7 @@ type SegmentOptions struct {
 	SegmentBytes int32         // metadata.log.segment.bytes
 	SegmentMs    int64         // metadata.log.segment.ms
 	DeleteDelay  time.Duration // internal.metadata.delete.delay.millis
+	Stalls       *stall.Meter  // may be nil
 }
 
 // storageSegments adapts a storage.Log to Segments.
@@ -57,7 +59,7 @@ func OpenSegments(e env.Env, dir string, o SegmentOptions) (Segments, error) {
 		return nil, err
 	}
 	l, err := storage.OpenLog(e, storage.LogOptions{
-		StartOffset: firstSnapshotEnd, Gapless: true, CoveredTo: lastSnapshotEnd,
+		StartOffset: firstSnapshotEnd, Gapless: true, CoveredTo: lastSnapshotEnd, Stalls: o.Stalls,
 		Dir: dir, TopicPartition: storage.TopicPartition{Topic: Topic}, TopicID: uuid.Metadata, KeepIndexes: true,
 		Config: storage.LogConfig{
 			SegmentBytes: int(o.SegmentBytes), SegmentMs: o.SegmentMs,

@@ -2,6 +2,7 @@ package sasl
 
 import (
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -31,6 +32,21 @@ func TestExpiredDelegationToken(t *testing.T) {
 	}
 	if err == nil || !strings.Contains(err.Error(), "expired") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestOnlyARepeatedNonceIsBlamedOnTheLibrary(t *testing.T) {
+	start, err := scramServer(Options{Credentials: unguessable{}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for prefix, want := range map[string]bool{"mine": true, "other": false, "": false} {
+		step := start()
+		first, _, _ := step([]byte("n,,n=alice,r=mine"))
+		_, id, err := step([]byte("c=biws,r=" + prefix + nonceOf(string(first)) + ",p=AAAA"))
+		if id != nil || err == nil || errors.Is(err, ErrRepeatedNonce) != want {
+			t.Errorf("with %q before the nonce: %v", prefix, err)
+		}
 	}
 }
 

@@ -62,6 +62,8 @@ type scramExchange struct {
 	id           Identity
 	lookupErr    error
 	claimedUser  string // empty for a delegation token, whose id is not a user name
+	// doubledNonce is the nonce that a client with librdkafka's old mistake sends in its second message.
+	doubledNonce string
 }
 
 func (x *scramExchange) step(message []byte) ([]byte, *Identity, error) {
@@ -93,6 +95,8 @@ func (x *scramExchange) advance(message []byte) ([]byte, *Identity, error) {
 		return nil, nil, x.lookupErr
 	case reply == scram.ErrInvalidProof:
 		return nil, nil, fmt.Errorf("wrong password for %q", c.Username())
+	case err != nil && x.doubledNonce != "" && nonceOf(string(message)) == x.doubledNonce:
+		return nil, nil, ErrRepeatedNonce
 	case err != nil: // its text quotes the message
 		return nil, nil, errors.New("the SCRAM message is malformed, or has the wrong nonce")
 	case c.AuthzID() != "" && c.AuthzID() != c.Username():
@@ -100,8 +104,22 @@ func (x *scramExchange) advance(message []byte) ([]byte, *Identity, error) {
 	case c.Valid():
 		return []byte(reply), &x.id, nil
 	default:
+		x.doubledNonce = nonceOf(string(message)) + nonceOf(reply)
 		return []byte(reply), nil, nil
 	}
+}
+
+// ErrRepeatedNonce is the failure of a client that puts its own nonce before the server's, which has it already.
+const ErrRepeatedNonce Rejection = "Authentication failed: the client repeats its SCRAM nonce, as librdkafka does before 2.6.1; upgrade that library"
+
+// nonceOf returns the attribute r of a SCRAM message, or "".
+func nonceOf(message string) string {
+	for field := range strings.SplitSeq(message, ",") {
+		if nonce, ok := strings.CutPrefix(field, "r="); ok {
+			return nonce
+		}
+	}
+	return ""
 }
 
 func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {

@@ -14,6 +14,8 @@ type Options struct {
 	// Reserve is ottla.log.disk.reserve.bytes. A negative value scales the reserve with the volume.
 	Reserve    int64
 	Conditions *condition.Set
+	// MetadataOnlyDir is the absolute path of a directory that has only the metadata log, or "".
+	MetadataOnlyDir string
 	// Sleeper lets writes wait for space. It is nil in the simulator.
 	Sleeper env.Sleeper
 	// Reclaim, which may be nil, is called every few seconds while a directory is full. It should

@@ -262,7 +262,9 @@ func (v *Volume) report(full bool, free, reserve int64) {
 			detail = fmt.Sprintf("writes fail although %d bytes are free; check quotas and inodes", free)
 		}
 		v.m.opts.Conditions.Raise(condition.DiskFull, subject, detail)
-		if !v.reported {
+		if !v.reported && v.dir == v.m.opts.MetadataOnlyDir {
+			logger.Warn("The disk of the metadata log is down to its reserve; add space", "dir", v.dir, "reason", detail)
+		} else if !v.reported {
 			logger.Warn("Log directory is full, so producers are refused; delete topics, lower retention or add space",
 				"dir", v.dir, "reason", detail)
 		}

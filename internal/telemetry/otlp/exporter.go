@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -85,7 +86,7 @@ func keepPost(next *http.Request, via []*http.Request) error {
 
 // Export implements telemetry.Exporter.
 func (e *exporter) Export(client telemetry.Labels, payload []byte) error {
-	body, err := withLabels(payload, client)
+	body, err := withLabels(payload, asService(client))
 	if err != nil {
 		return err
 	}
@@ -183,10 +184,20 @@ func (e *exporter) post(body []byte) result {
 		return result{body: body}
 	}
 	return result{
-		err:       fmt.Errorf("the collector responded with status %d %q", resp.StatusCode, messageOf(body)),
+		err:       fmt.Errorf("the collector responded with status %d %q", resp.StatusCode, reasonOf(resp.Header.Get("Content-Type"), body)),
 		retriable: slices.Contains(retriableStatuses, resp.StatusCode), retryAfter: retryAfter(resp.Header.Get("Retry-After")),
 	}
 }
+
+// reasonOf returns the start of a receiver's own words. OTLP asks for a protobuf Status, but Prometheus and proxies send text.
+func reasonOf(contentType string, body []byte) string {
+	if !strings.Contains(contentType, "protobuf") && isText(body) {
+		return strings.TrimSpace(string(body[:min(len(body), maxMessageBytes)]))
+	}
+	return messageOf(body)
+}
+
+func isText(body []byte) bool { return strings.HasPrefix(http.DetectContentType(body), "text/") }
 
 // retryAfter reads seconds or a date; zero if the header has neither.
 func retryAfter(header string) time.Duration {

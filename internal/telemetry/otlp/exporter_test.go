@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ type collector struct {
 
 	requestsMu sync.Mutex
 	requests   []time.Time
+	lastBody   []byte
 }
 
 func (c *collector) Addr() net.Addr { return &net.TCPAddr{} }
@@ -63,8 +65,9 @@ func withCollector(t *testing.T, respond func(n int, w http.ResponseWriter, r *h
 			return client, nil
 		}
 		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body)
+			body, _ := io.ReadAll(r.Body)
 			c.requestsMu.Lock()
+			c.lastBody = body
 			c.requests = append(c.requests, now())
 			n := len(c.requests)
 			c.requestsMu.Unlock()
@@ -121,6 +124,19 @@ func TestStatuses(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAClientIsAServiceAndTheReceiversReasonIsLogged(t *testing.T) {
+	withCollector(t, func(_ int, w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "invalid temporality and type combination", http.StatusInternalServerError) // as Prometheus does
+	}, func(t *testing.T, c *collector) {
+		_ = c.Export(telemetry.Labels{"client_id": "billing", "client_instance_id": "one"}, appendField(nil, resourceMetricsField, nil))
+		synctest.Wait()
+		c.expect(t, telemetry.ExportStats{Dropped: 1, Failing: true}, "invalid temporality and type combination")
+		if !regexp.MustCompile(`(?s)service\.instance\.id.{4}one.*service\.name.{4}billing`).Match(c.lastBody) {
+			t.Errorf("the collector has got %q", c.lastBody)
+		}
+	})
 }
 
 func TestPartialSuccess(t *testing.T) {

@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -21,6 +22,17 @@ const (
 
 func appendField(b []byte, field protowire.Number, value []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), value)
+}
+
+// asService adds the two attributes by which receivers tell senders apart. Prometheus makes the labels job and instance of
+// them, and without them puts all clients into one series.
+func asService(client telemetry.Labels) telemetry.Labels {
+	all := telemetry.Labels{
+		"service.name":        cmp.Or(client["client_id"], client["client_software_name"], "unknown_service"),
+		"service.instance.id": client["client_instance_id"],
+	}
+	maps.Copy(all, client)
+	return all
 }
 
 // withLabels adds the client's labels to the resource of each ResourceMetrics. Protobuf merges a
@@ -138,12 +150,15 @@ func partialSuccess(response []byte) (rejected int64, message string) {
 	return rejected, message
 }
 
+// maxMessageBytes bounds what the log gets of a receiver's words.
+const maxMessageBytes = 300
+
 // messageOf returns the text of a Status or an ExportMetricsPartialSuccess, which both have it in field 2.
 func messageOf(status []byte) (message string) {
-	const messageField, maxLength = 2, 300
+	const messageField = 2
 	_ = eachField(status, func(f field) error {
 		if f.number == messageField {
-			message = string(f.bytes[:min(len(f.bytes), maxLength)])
+			message = string(f.bytes[:min(len(f.bytes), maxMessageBytes)])
 		}
 		return nil
 	})

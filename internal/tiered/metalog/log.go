@@ -148,15 +148,23 @@ func (l *Log) Create(done func(error)) {
 	})
 }
 
+// CheckPartitions fails if the topic exists with another number of partitions than the one by which this broker finds a shard.
+func (l *Log) CheckPartitions() error {
+	t := l.Image().Topics.ByName(Topic)
+	if t == nil || len(t.Partitions) == l.Options.Partitions {
+		return nil
+	}
+	return fmt.Errorf("it has %d partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is %d", len(t.Partitions), l.Options.Partitions)
+}
+
 // withLeader calls either use or fail.
 func (s *Shard) withLeader(fail func(error), use func(Leader)) {
 	l := s.log
 	switch t := l.Image().Topics.ByName(Topic); {
 	case t == nil:
 		l.Create(func(err error) { fail(cmp.Or(err, ErrCreating)) })
-	case len(t.Partitions) != l.Options.Partitions:
-		fail(fmt.Errorf("it has %d partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is %d; "+
-			"if the topic has never grown, set that to its count and restart the broker", len(t.Partitions), l.Options.Partitions))
+	case l.CheckPartitions() != nil:
+		fail(fmt.Errorf("%w; if the topic has never grown, set that to its count and restart the broker", l.CheckPartitions()))
 	default:
 		p := t.Partition(s.index)
 		use(Leader{l.Cluster, l.Queue, catalog.PartitionID{Topic: Topic, TopicID: t.ID, Partition: s.index}, p.Leader, p.LeaderEpoch, -1})

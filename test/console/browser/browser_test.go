@@ -179,7 +179,7 @@ func markupStaysText(view tab) {
 
 func typingSurvivesUpdates(view tab) {
 	view.open("/")
-	view.await("#content", "Healthy: 3 of 3 voters, 3 of 3 brokers")
+	view.await("#content", "3 of 3 voters; 3 of 3 brokers serving")
 	view.inspect("healthy")
 	shop.Check(view.t, chromedp.Do(view.ctx, chromedp.KeyEvent("gm")))
 	view.await("h1", "Metadata log")

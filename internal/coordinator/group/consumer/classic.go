@@ -92,6 +92,15 @@ func (g *Group) readSubscription(old *member, c ClassicMember) (meta *metadata, 
 	return meta, owned.Sorted()
 }
 
+// AssignedPartitions returns the partitions of a classic member's assignment, or nil if that is not one of a consumer.
+func AssignedPartitions(b []byte) []protocol.ConsumerProtocolAssignmentTopicPartition {
+	var v protocol.ConsumerProtocolAssignment
+	if !decodeEmbedded(b, v.Decode) {
+		return nil
+	}
+	return v.AssignedPartitions
+}
+
 // readAssignment fails on user data, which a conversion would lose.
 func (g *Group) readAssignment(b []byte) (a assignment, ok bool) {
 	var v protocol.ConsumerProtocolAssignment

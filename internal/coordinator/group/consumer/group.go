@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/assignor"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -189,6 +190,15 @@ func (g *Group) Remove(members ...*member) error {
 	err := g.RemoveWith(members, append(unused, g.epochRecord(g.Epoch+1, g.hashOf(next, version)))...)
 	g.isHashed, g.hashedAt = err == nil, version
 	return err
+}
+
+// OwnerOf returns the member that has a partition, or the zero Owner.
+func (g *Group) OwnerOf(topic string, partition int32) condition.Owner {
+	t, _ := g.Cluster.TopicByName(topic)
+	if m := g.Holder(membership.Unit{Key: membership.TopicKey(t.ID), Partition: partition}); m != nil {
+		return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+	}
+	return condition.Owner{}
 }
 
 // ValidateCommit checks the sender of an offset commit.

@@ -119,6 +119,14 @@ func (g *Group[M]) Number(s Setting) int64 { return Number(g.Cluster, g.ID, s) }
 // IsEmpty reports whether the group has no members.
 func (g *Group[M]) IsEmpty() bool { return len(g.Members) == 0 }
 
+// Holder returns the member that has a unit, or nil.
+func (g *Group[M]) Holder(u Unit) *Member[M] {
+	if holders := g.holders[u]; len(holders) > 0 {
+		return holders[0]
+	}
+	return nil
+}
+
 // MemberCount returns the number of members.
 func (g *Group[M]) MemberCount() int { return len(g.Members) }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/assignor"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -93,6 +94,15 @@ func (g *Group) readerOf(topic string) (id string, ok bool) {
 func (g *Group) SubscribedTo(topic string) bool {
 	_, ok := g.readerOf(topic)
 	return ok && !g.IsEmpty()
+}
+
+// OwnerOf returns the member whose active task reads a partition, or the zero Owner.
+func (g *Group) OwnerOf(topic string, partition int32) condition.Owner {
+	subtopology, _ := g.readerOf(topic)
+	if m := g.Holder(membership.Unit{Key: subtopology, Partition: partition}); m != nil {
+		return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+	}
+	return condition.Owner{}
 }
 
 // ValidateCommit checks the sender of an offset commit.

@@ -15,51 +15,42 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
-	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/explain"
+	"github.com/ottla-io/ottla/internal/observe/survey"
 )
 
-// Target says which cluster to survey, with which settings, and how long to wait.
-type Target struct {
-	Bootstrap     string
-	IsControllers bool
-	Props         map[string]string
-	// Timeout is the user's limit for each response. With 0 the survey takes the client's short wait.
-	Timeout time.Duration
-	// IsBrief gives a node that has not sent a byte only a third of that wait, once another node has responded.
-	IsBrief bool
-	// WithApplications also looks at the groups, the other listeners and the disk space.
-	WithApplications bool
-}
-
-// Survey holds what the nodes of a cluster have reported in one round of requests, and what could not be checked.
-type Survey struct {
-	diagnosis.Observation
-	ClusterID string
-	// NotChecked names what the survey has left out, and why.
-	NotChecked []string
-	// IsIncomplete is set if a failure, and not a lack of rights, has hidden the partitions or the quorum.
-	IsIncomplete bool
-	// Broker is the address of the broker whose metadata the image has, or "".
-	Broker string
-	// HasELR reports whether the image has the eligible leader replicas of its offline partitions.
-	HasELR bool
-	// MinISR is valid if there is an image.
-	MinISR explain.MinISR
-
+// way is a tool's survey.Way: it asks the nodes as any client does, and keeps what they say.
+type way struct {
+	survey.Sight
 	target    Target
 	client    *admin.Client
 	anonymous *admin.Client // sends no login; see other_paths.go
 	paths     paths
-	notes     []diagnosis.Finding // of the tool's own checks
-	contact   context.Context     // ends when the first node has responded
-	grace     time.Duration       // how long after contact has ended a node may take for its first byte
+	contact   context.Context // ends when the first node has responded
+	grace     time.Duration   // how long after contact has ended a node may take for its first byte
 	onContact func()
 	running   sync.WaitGroup
 	mu        sync.Mutex
 	visits    map[string]*visit // by address
+
+	source *visit // the broker whose metadata the image has, or nil
+	hasELR bool
+	minISR explain.MinISR
+
+	relayed            []survey.Contact // see controllers.go
+	unaskedControllers string           // the gap that those leave, or ""
+}
+
+func newWay(ctx context.Context, t Target, client, anonymous *admin.Client) *way {
+	s := &way{target: t, client: client, anonymous: anonymous, grace: client.Hurry, visits: map[string]*visit{}}
+	s.paths.known = make(chan struct{})
+	if t.IsBrief {
+		s.grace /= 3
+	}
+	s.contact, s.onContact = context.WithCancel(ctx)
+	return s
 }
 
 // visit holds the responses from one address. Only the goroutine that asks that address uses it until the round has ended.
@@ -70,58 +61,55 @@ type visit struct {
 	countsAdding  bool                                 // see explain.MinISR
 	brokers       []kmsg.DescribeClusterResponseBroker // with the addresses from Metadata
 	registered    []kmsg.DescribeClusterResponseBroker // as DescribeCluster has listed them
-	quorum        *kmsg.DescribeQuorumResponse         // from the active controller
+	quorum        *condition.Quorum                    // from the active controller
 	quorumErr     error
 	volumesErr    error
 	view          *condition.Identity // of a controller
 }
 
-// Take surveys a cluster in two rounds: the brokers, and then the partitions and the controllers. It fails
-// only for invalid settings, or if ctx ends.
-func Take(ctx context.Context, streams *command.Streams, t Target) (*Survey, error) {
-	client, err := admin.New(streams, t.Bootstrap, WithExplainClientID(t.Props))
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	client.Timeout = cmp.Or(t.Timeout, client.Timeout)
-	client.Hurry = cmp.Or(t.Timeout, client.ShortWait())
-	anonymous, err := admin.New(streams, t.Bootstrap, WithExplainClientID(nil))
-	if err != nil {
-		return nil, err
-	}
-	defer anonymous.Close()
-	s := &Survey{target: t, client: client, anonymous: anonymous, grace: client.Hurry, visits: map[string]*visit{}}
-	s.paths.known = make(chan struct{})
-	if t.IsBrief {
-		s.grace /= 3
-	}
-	s.contact, s.onContact = context.WithCancel(ctx)
-	defer s.onContact()
-	for _, address := range client.Seeds {
-		s.start(ctx, address, t.IsControllers)
+// Brokers implements survey.Way. It visits the bootstrap addresses, and each address that a broker there lists.
+func (s *way) Brokers(ctx context.Context) (all []diagnosis.Node) {
+	for _, address := range s.client.Seeds {
+		s.start(ctx, address, s.target.IsControllers)
 	}
 	s.running.Wait()
-	source := s.bestBroker()
-	if source != nil {
-		s.Broker = source.Address
-		s.secondRound(ctx, source)
+	s.source = s.bestBroker()
+	for _, c := range s.advertised() {
+		all = append(all, c.Node)
 	}
-	s.listNodes(source)
-	s.judgeQuorum()
-	s.noteGaps(source)
-	s.noteNewBrokers()
+	return all
+}
+
+// Cluster implements survey.Way.
+func (s *way) Cluster(ctx context.Context) survey.Sight {
+	if s.source != nil {
+		s.secondRound(ctx, s.source)
+	}
+	s.listContacts()
+	hasResponse := slices.ContainsFunc(s.Contacts, func(c survey.Contact) bool { return c.Failure == nil })
+	if s.source == nil && hasResponse {
+		s.skip("brokers and partitions, which need a broker in --bootstrap-server")
+	}
+	if s.unaskedControllers != "" {
+		s.skip("%s", s.unaskedControllers)
+	}
 	s.noteListenerGaps()
 	s.noteVolumeGaps()
-	if t.WithApplications {
-		s.noteApplicationGaps()
+	s.IsIncomplete = s.IsIncomplete || (s.source == nil && !s.target.IsControllers)
+	return s.Sight
+}
+
+// Groups implements survey.Way.
+func (s *way) Groups(ctx context.Context, broker diagnosis.Node, query condition.Query) (condition.GroupSurvey, error) {
+	report, err := admin.AskForReport(ctx, s.client.At(broker.Address, s.client.Hurry), query)
+	if err != nil {
+		return condition.GroupSurvey{}, errors.New(failureOf(err).Detail)
 	}
-	s.IsIncomplete = s.IsIncomplete || (source == nil && !t.IsControllers)
-	return s, ctx.Err()
+	return *cmp.Or(report.Groups, new(condition.GroupSurvey)), nil
 }
 
 // start visits an address, unless that has been done.
-func (s *Survey) start(ctx context.Context, address string, isController bool) {
+func (s *way) start(ctx context.Context, address string, isController bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.visits[address] != nil {
@@ -150,7 +138,7 @@ func (s *Survey) start(ctx context.Context, address string, isController bool) {
 }
 
 // greet calls describeCluster, and gives up a node that has not sent a byte by the end of the grace period.
-func (s *Survey) greet(ctx context.Context, v *visit) error {
+func (s *way) greet(ctx context.Context, v *visit) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	began, grace := time.Now(), s.grace
@@ -168,11 +156,11 @@ func (s *Survey) greet(ctx context.Context, v *visit) error {
 }
 
 // at returns a requestor that makes one attempt at one address, because a failure is what the survey looks for.
-func (s *Survey) at(v *visit) kmsg.Requestor { return v.client.At(v.Address, s.client.Hurry) }
+func (s *way) at(v *visit) kmsg.Requestor { return v.client.At(v.Address, s.client.Hurry) }
 
 // describeCluster asks an address for its cluster id, its brokers and its conditions. The response also shows whether
 // the address is a broker's or a controller's.
-func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
+func (s *way) describeCluster(ctx context.Context, v *visit) error {
 	const controllerEndpoints = 2
 	v.countsAdding = true
 	node := s.at(v)
@@ -214,7 +202,7 @@ func (s *Survey) describeCluster(ctx context.Context, v *visit) error {
 
 // addAdvertised takes the brokers' addresses from Metadata, as clients do. A proxy may rewrite only that response, and
 // Kafka before 2.8 has no DescribeCluster.
-func (s *Survey) addAdvertised(ctx context.Context, v *visit) error {
+func (s *way) addAdvertised(ctx context.Context, v *visit) error {
 	if v.IsController {
 		return nil
 	}
@@ -254,7 +242,7 @@ func failureOf(err error) *diagnosis.Failure {
 }
 
 // sortedVisits returns the visits of the bootstrap addresses first, and then the others by address.
-func (s *Survey) sortedVisits() (all []*visit) {
+func (s *way) sortedVisits() (all []*visit) {
 	for _, address := range slices.Concat(s.client.Seeds, slices.Sorted(maps.Keys(s.visits))) {
 		if !slices.Contains(all, s.visits[address]) {
 			all = append(all, s.visits[address])
@@ -265,7 +253,7 @@ func (s *Survey) sortedVisits() (all []*visit) {
 
 // bestBroker chooses the broker whose metadata the survey reads, or returns nil if none has responded. It prefers one that
 // reaches the active controller, because the others' metadata may be stale.
-func (s *Survey) bestBroker() *visit {
+func (s *way) bestBroker() *visit {
 	brokers := slices.DeleteFunc(s.sortedVisits(), func(v *visit) bool { return v.IsController || v.Failure != nil })
 	if len(brokers) == 0 {
 		return nil
@@ -273,123 +261,88 @@ func (s *Survey) bestBroker() *visit {
 	return brokers[max(0, slices.IndexFunc(brokers, func(v *visit) bool { return !v.lacksController() }))]
 }
 
-// IsCurrent reports whether the image is from a broker that reaches the active controller.
-func (s *Survey) IsCurrent() bool { return s.Broker != "" && !s.visits[s.Broker].lacksController() }
-
-func (s *Survey) secondRound(ctx context.Context, source *visit) {
+func (s *way) secondRound(ctx context.Context, source *visit) {
 	hasController := !source.lacksController()
-	controllers := source.controllersToAsk()
 	for _, b := range source.brokers {
 		v := s.visits[admin.AddressOf(b)]
 		if v.Failure != nil { // a broker that has not responded is taken to be of the source's kind
 			v = source
 		}
 		if v.countsAdding {
-			s.MinISR.CountingAdded = append(s.MinISR.CountingAdded, b.NodeID)
+			s.minISR.CountingAdded = append(s.minISR.CountingAdded, b.NodeID)
 		}
-	}
-	var groupGaps []string
-	if coordinators, silent := s.coordinators(source); s.target.WithApplications {
-		s.running.Go(func() { s.Groups, groupGaps = s.surveyGroups(ctx, coordinators, silent) })
 	}
 	if s.paths.layout != nil {
 		s.Emptied = s.paths.layout.Emptied
-	}
-	for _, v := range s.sortedVisits() {
-		if v.lacksController() { // its request may have gone to a controller that was just failing
-			s.running.Go(func() { s.describeQuorum(ctx, v) })
-		}
 	}
 	// A firewall often hides the controllers from a tool, which must not slow down a healthy result.
 	if hasController {
 		s.grace = s.client.Hurry / 4
 	}
-	for _, address := range controllers {
-		s.start(ctx, address, true)
+	brokers := s.sortedVisits() // before further visits begin
+	unwritable := diagnosis.UnwritableByLeader{}
+	for _, v := range brokers {
+		if self := v.Self(); self != nil {
+			unwritable.Add(self.NodeID, v.Report)
+		}
+	}
+	s.askControllers(ctx, source)
+	for _, v := range brokers {
+		if v.lacksController() { // its request may have gone to a controller that was just failing
+			s.running.Go(func() { s.describeQuorum(ctx, v) })
+		}
 	}
 	if err := s.readPartitions(ctx, source, hasController); err != nil {
 		s.IsIncomplete = true
 		s.skip("the partitions: %v", err)
+	} else {
+		s.Census = diagnosis.TakeCensus(s.Image, s.minISR, unwritable)
 	}
 	s.running.Wait()
-	s.NotChecked = append(s.NotChecked, groupGaps...)
 }
 
-// listNodes fills Nodes with one node for each advertised broker, and one for each other address that was visited.
-func (s *Survey) listNodes(source *visit) {
-	listed := map[string]bool{}
-	if source != nil {
-		s.ClusterID = source.ClusterID
-		for _, b := range slices.SortedFunc(slices.Values(source.brokers), func(a, b kmsg.DescribeClusterResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) }) {
-			n := s.visits[admin.AddressOf(b)].Node
-			if n.IsController && n.Failure == nil {
-				n.Failure = &diagnosis.Failure{Step: diagnosis.Connection, Detail: "a controller's listener is at that address"}
-			}
-			n.ID = b.NodeID
-			n.IsController = false
-			listed[n.Address] = true
-			s.Nodes = append(s.Nodes, n)
-		}
+// advertised returns a contact for each broker that the source lists, in the order of their ids.
+func (s *way) advertised() (all []survey.Contact) {
+	if s.source == nil {
+		return nil
 	}
-	voters := s.voterAddresses()
+	byID := func(a, b kmsg.DescribeClusterResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) }
+	for _, b := range slices.SortedFunc(slices.Values(s.source.brokers), byID) {
+		c := s.visits[admin.AddressOf(b)].contact()
+		if c.IsController && c.Failure == nil {
+			c.Failure = &diagnosis.Failure{Step: diagnosis.Connection, Detail: "a controller's listener is at that address"}
+		}
+		c.ID = b.NodeID
+		c.IsController = false
+		all = append(all, c)
+	}
+	return all
+}
+
+// listContacts fills Contacts with the advertised brokers, and then each other address that was asked.
+func (s *way) listContacts() {
+	s.Contacts = s.advertised()
 	for _, v := range s.sortedVisits() {
-		for id, address := range voters {
-			if address == v.Address {
-				v.ID = id
-			}
-		}
-		s.ClusterID = cmp.Or(s.ClusterID, v.ClusterID)
-		v.IsNamed = slices.Contains(s.client.Seeds, v.Address)
-		if !listed[v.Address] {
-			s.Nodes = append(s.Nodes, v.Node)
+		if !slices.ContainsFunc(s.Contacts, func(c survey.Contact) bool { return c.Address == v.Address }) {
+			c := v.contact()
+			c.IsNamed = slices.Contains(s.client.Seeds, v.Address)
+			s.Contacts = append(s.Contacts, c)
 		}
 	}
-	s.Nodes = append(s.Nodes, s.paths.asides...)
+	s.Contacts = s.withRelayed(s.Contacts)
+	for _, n := range s.paths.asides {
+		s.Contacts = append(s.Contacts, survey.Contact{Node: n})
+	}
 }
 
-func (s *Survey) skip(format string, values ...any) {
+func (v *visit) contact() survey.Contact {
+	c := survey.Contact{Node: v.Node, Quorum: v.quorum, QuorumErr: v.quorumErr, View: v.view}
+	if errors.Is(v.quorumErr, kerr.ClusterAuthorizationFailed) {
+		c.QuorumErr = survey.ErrQuorumDenied
+	}
+	return c
+}
+
+func (s *way) skip(format string, values ...any) {
 	s.NotChecked = append(s.NotChecked, fmt.Sprintf(format, values...))
-}
-
-// noteNewBrokers marks the survey as incomplete if a broker has registered between its two rounds, and so was not visited.
-func (s *Survey) noteNewBrokers() {
-	if s.Image == nil {
-		return
-	}
-	for b := range s.Image.Cluster.Brokers() {
-		wasVisited := slices.ContainsFunc(s.Nodes, func(n diagnosis.Node) bool { return n.ID == b.ID && !n.IsController })
-		if !b.Fenced && !wasVisited {
-			s.IsIncomplete = true
-			s.skip("the way to broker %d, which has joined during the check", b.ID)
-		}
-	}
-}
-
-func (s *Survey) noteGaps(source *visit) {
-	var foreign []string
-	isDenied, hasResponse := false, false
-	reports := s.Reports()
-	for _, v := range s.sortedVisits() {
-		hasResponse = hasResponse || v.Failure == nil
-		switch {
-		case v.IsController && reports[v.ID] != nil:
-		case v.IsController && v.Failure != nil && s.Quorum != nil && v.ID == s.Quorum.Leader && v.ID != diagnosis.NoNode:
-			s.skip("the active controller's own conditions: %s %s", v.Address, v.Failure)
-		case v.IsController && v.IsDenied:
-			s.skip("the conditions of the controller at %s, which need Alter on the cluster", v.Address)
-		case v.IsDenied:
-			isDenied = true
-		case v.Failure == nil && v.Report == nil:
-			foreign = append(foreign, v.Address)
-		}
-	}
-	if isDenied {
-		s.skip("the brokers' conditions, which need Describe on the cluster")
-	}
-	if foreign != nil {
-		s.skip("the conditions, the clients and the groups at %s: Apache Kafka reports none", strings.Join(foreign, ", "))
-	}
-	if source == nil && hasResponse {
-		s.skip("brokers and partitions, which need a broker in --bootstrap-server")
-	}
 }

@@ -1,0 +1,160 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/mirror"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// This file makes a node's report. A tool gets it with DescribeCluster, and another node with Status.
+
+// Clients returns a node's whole table of refusals. Relay selects what a viewer may see.
+var Clients = define("clients", func(i *Inspector, _ context.Context, _ struct{}) (*condition.Clients, error) {
+	return i.n.Server().Clients(), nil
+})
+
+// volumes is a query, so that a statfs that hangs holds only that query's slots.
+var volumes = define("volumes", func(i *Inspector, _ context.Context, _ struct{}) ([]condition.Volume, error) {
+	return i.n.Volumes(), nil
+})
+
+// report describes this node, apart from its clients, whatever a reader may see.
+func (i *Inspector) report(ctx context.Context) condition.Report {
+	n := i.n
+	r := condition.NewReport(n.Conditions().All())
+	r.Time, r.Setbacks = n.Env().Now(), n.Conditions().Setbacks()
+	r.Identity, r.Certificates = n.Identity(), n.Certificates()
+	r.Unwritable = n.Unwritable()
+	if !n.DiskStalled() {
+		ctx, cancel := context.WithTimeout(ctx, Timeout/5)
+		defer cancel()
+		r.Volumes, _ = volumes.local(ctx, i, struct{}{}) // a survey says that they are missing
+	}
+	return r
+}
+
+// serveReport implements server.Reporter.
+func (i *Inspector) serveReport(request *rpc.Context, query condition.Query, done func(condition.Report)) {
+	viewer := Viewer{request.Principal, request.RemoteAddr}
+	go func() { done(i.answer(context.Background(), viewer, query)) }()
+}
+
+func (i *Inspector) answer(ctx context.Context, viewer Viewer, query condition.Query) condition.Report {
+	access := i.Context(viewer)
+	isAboutGroups := query.Groups || query.Group != ""
+	switch {
+	case isAboutGroups && i.n.Broker() == nil:
+		return condition.Report{}
+	case isAboutGroups:
+		return condition.Report{Groups: i.surveyGroups(ctx, ProgressOf{Viewer: viewer, ID: query.Group, Silent: query.Silent})}
+	case query.Controllers != nil:
+		return condition.Report{Controllers: i.askVoters(ctx, access, query.Controllers)}
+	}
+	report := i.visibleReport(access, i.report(ctx), i.n.Server().Clients())
+	if query.Layout && i.n.Broker() != nil {
+		report.Layout = i.n.Layout()
+	}
+	return *report
+}
+
+// askVoters gets the reports of some voters for a tool, which a firewall or another login often keeps from the controllers.
+func (i *Inspector) askVoters(ctx context.Context, access *rpc.Context, wanted []int32) (all []condition.Relayed) {
+	voters := slices.DeleteFunc(i.n.Quorum().Voters().IDs(), func(id int32) bool { return !slices.Contains(wanted, id) })
+	var clients []Reply[*condition.Clients]
+	var asking sync.WaitGroup
+	asking.Go(func() { clients = Clients.AskAll(ctx, i, voters, struct{}{}) })
+	statuses := Status.AskAll(ctx, i, voters, nil)
+	asking.Wait()
+	for k, status := range statuses {
+		all = append(all, i.Relay(access, status, clients[k].Value))
+	}
+	return all
+}
+
+// Relay selects what a viewer with Describe on the cluster may see of a node's status and clients. clients may be nil.
+func (i *Inspector) Relay(access *rpc.Context, status Reply[NodeStatus], clients *condition.Clients) condition.Relayed {
+	r := condition.Relayed{NodeID: status.Node, Address: i.n.Quorum().ControllerAddress(status.Node)}
+	switch err := status.Err; {
+	case IsSilence(err):
+		r.Silence = err.Error()
+	case errors.Is(err, ErrUnsupported):
+	case err != nil:
+		r.Obstacle = err.Error()
+	default:
+		r.Report = i.visibleReport(access, status.Value.Conditions, clients)
+		if q := status.Value.Quorum; q.State == "Leader" {
+			r.Quorum = i.quorumOf(status.Node, q.Epoch, q.Replicas)
+		}
+	}
+	return r
+}
+
+// visibleReport leaves out the topics that a reader may not describe. It changes nothing that its arguments share with others.
+func (i *Inspector) visibleReport(access *rpc.Context, r condition.Report, clients *condition.Clients) *condition.Report {
+	isHidden := func(topic string) bool { return topic != "" && !access.May(acl.Describe, acl.ResourceTopic, topic) }
+	r.Conditions = slices.DeleteFunc(slices.Clone(r.Conditions), func(c condition.Condition) bool { return isHidden(c.Topic) })
+	for k, c := range r.Conditions {
+		if c.Kind.IsOfMirror() && c.Topic == "" && !mirror.MayReadProblems(access, i.n.Image()) {
+			r.Conditions[k].Detail = mirror.HiddenProblems
+		}
+	}
+	r.Unwritable = maps.Clone(r.Unwritable)
+	maps.DeleteFunc(r.Unwritable, func(topic string, _ []int32) bool { return isHidden(topic) })
+	r.Clients = visibleClients(access, clients)
+	return &r
+}
+
+// visibleClients gives the whole table of refusals only to a principal with Alter on the cluster, which can grant any right.
+func visibleClients(access *rpc.Context, all *condition.Clients) *condition.Clients {
+	if all == nil || access.MayCluster(acl.Alter) {
+		return all
+	}
+	mayDescribe := func(resourceType int8) func(string) bool {
+		return func(name string) bool { return access.May(acl.Describe, resourceType, name) }
+	}
+	return all.Describable(mayDescribe(acl.ResourceTopic), mayDescribe(acl.ResourceGroup), mayDescribe(acl.ResourceTransactionalID))
+}
+
+// quorumOf takes the replicas with the voters first. An observer can have the id of a voter, as after a new disk.
+func (i *Inspector) quorumOf(leader, epoch int32, replicas []protocol.DescribeQuorumResponseReplicaState) *condition.Quorum {
+	q := &condition.Quorum{Leader: leader, Epoch: epoch}
+	voters := i.n.Quorum().Voters().IDs()
+	for _, r := range replicas {
+		replica := condition.QuorumReplica{ID: r.ReplicaId, LogEnd: r.LogEndOffset, FetchedMs: r.LastFetchTimestamp, CaughtUpMs: r.LastCaughtUpTimestamp}
+		if at := slices.Index(voters, r.ReplicaId); at >= 0 {
+			voters = slices.Delete(voters, at, at+1)
+			q.Voters = append(q.Voters, replica)
+		} else {
+			q.Observers = append(q.Observers, replica)
+		}
+	}
+	return q
+}
+
+// DescribeQuorum asks a leader that has no Status, such as Kafka's. It returns nil if that node gives no description.
+func (i *Inspector) DescribeQuorum(ctx context.Context, leader int32) *condition.Quorum {
+	const version = 1 // the first with the times of the fetches
+	req := &protocol.DescribeQuorumRequest{Topics: []protocol.DescribeQuorumRequestTopicData{{
+		TopicName: raft.Topic, Partitions: []protocol.DescribeQuorumRequestPartitionData{{}},
+	}}}
+	resp, _ := i.send(ctx, leader, req, version)
+	described, _ := resp.(*protocol.DescribeQuorumResponse)
+	if described == nil || len(described.Topics) != 1 || len(described.Topics[0].Partitions) != 1 {
+		return nil
+	}
+	p := described.Topics[0].Partitions[0]
+	if kerr.FromCode(p.ErrorCode) != nil {
+		return nil
+	}
+	return i.quorumOf(p.LeaderId, p.LeaderEpoch, slices.Concat(p.CurrentVoters, p.Observers))
+}
