@@ -37,6 +37,7 @@ NONE < env/bind < env/real, observe/monitor, observe/console;
 # bytes
 metadata/acl < rpc;
 env < limits/budget < rpc, storage/producer, coordinator;
+limits/budget, uuid < traffic < rpc, cli/admin;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
@@ -175,7 +176,7 @@ observe/monitor, observe/console, env/memnet, env/process < cluster < /ottlatest
 # the tools
 NONE < cli/command, cli/java;
 cli/command < cli/progress < cli/partition, cli/quorum;
-cli/command, protocol, storage, security/sasl, controller/topicname < cli/admin;
+cli/command, protocol, storage, security/sasl, controller/topicname, metadata/acl < cli/admin;
 cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;
@@ -194,6 +195,7 @@ cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/
 cli/command, cli/java, metadata, protocol, record, storage/layout, /schemas < cli/dump;
 cli/dump < cli/console;
 observe/survey < cli/group < cli/health;
+cli/group, topicpolicy < cli/usage < cli/metadatalog;
 cli/quorum, cli/dump, cli/group, cli/health < cli/metadatalog;
 broker/lifecycle, config, metadata < strimzi;
 cli/nodes, cluster, strimzi, raft/recovery < cli/serve < cli/migrate < cli;

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/traffic"
 )
 
 // Produce handles API key 0, versions 3–13. It appends each batch to its partition's log and,
@@ -227,6 +228,7 @@ func (c *produceCall) finish(a *replica.Append) {
 	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrMemoryLimit) }) {
 		c.b.producerBudget.Refuse(c.ctx) // counts and logs the refusal
 	}
+	c.countWrites(entries)
 	c.resp.ThrottleTimeMs = 0 // resp is reused, and may still have the previous request's throttle time
 	c.resp.Responses = resize(c.resp.Responses, len(c.req.TopicData))
 	for i := range c.req.TopicData {
@@ -258,6 +260,15 @@ func (c *produceCall) finish(a *replica.Append) {
 	if !oversized {
 		c.b = nil
 		produceCalls.Put(c)
+	}
+}
+
+// countWrites tells the connection which topics the client has appended to.
+func (c *produceCall) countWrites(entries []replica.AppendEntry) {
+	for i := range entries {
+		if e := &entries[i]; e.Size > 0 && c.ctx.Flow != nil {
+			c.ctx.Flow.Count(traffic.Event{Kind: traffic.Wrote, Topic: e.Partition.ID, Bytes: int64(e.Size)})
+		}
 	}
 }
 

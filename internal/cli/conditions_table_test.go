@@ -103,6 +103,8 @@ var forms = []form{
 	{"metadata-shell $FLAGS ls /image", `topics`, controller},
 	{"health", `(?m)^(Healthy|Unhealthy|Cannot tell)`, chatty},
 	{"explain group r0", `Total lag: [45]`, chatty},
+	{"explain topic t0", `(?s)Topic t0 has 3 partitions.*Groups that.* r0 `, chatty},
+	{"explain user ANONYMOUS", `connections`, 0},
 	{"explain access User:a Read --topic t0", `User:a`, 0},
 
 	{"explain problems", `(?i)condition|problem|broker`, ownClient | controller},

@@ -54,6 +54,7 @@ type AppendEntry struct {
 
 	Err  error      // wraps a *kerr.Error
 	Info AppendInfo // its offsets and time are -1 if nothing was appended
+	Size int        // the bytes of the records that the log has taken, or 0
 	// LogStart is the log start offset after the append. After an error it is -1, except for the
 	// unexpected errors that Partition.reject describes.
 	LogStart int64
@@ -213,6 +214,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.m.Traffic.BytesIn.Add(int64(len(e.Records)))
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
+	e.Size = len(e.Records)
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.current.StartOffset(), p.state.LeaderEpoch
 	p.onAppend(a.Acks == AcksAll)
 	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits

@@ -70,6 +70,7 @@ func (conn *connection) keepGrant(g *security.Grant) bool {
 		g.Chain = s.TLSState().PeerCertificates
 		g.Trusted = conn.login.trusted
 	}
+	conn.loginTime.Store(int64(conn.server.env.Monotonic()))
 	conn.server.storeGrant(conn, g)
 	return !conn.closeIfRevoked()
 }

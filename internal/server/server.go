@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server/authz"
+	"github.com/ottla-io/ottla/internal/traffic"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -96,6 +97,9 @@ type Server struct {
 	reporter  atomic.Pointer[Reporter]
 	allTopics atomic.Pointer[allTopicsSize] // see allTopicsBytes
 
+	traffic          *traffic.Table
+	reportingTraffic sync.Mutex
+
 	mu        sync.Mutex
 	listeners []*listener
 	kinds     [2]kindState            // by Kind
@@ -138,6 +142,7 @@ func New(e env.Env, o Options) *Server {
 		byCredential: map[string]map[*connection]struct{}{},
 	}
 	s.ThrottledClients = budget.NewTally(e.Monotonic)
+	s.traffic = traffic.NewTable(traffic.LimitsFor(o.Resources.Memory()), e.Monotonic(), s.existingTopic)
 	s.initLimits()
 	o.Conditions.ForgetCreatedTopics(s.lacksTopic)
 	return s
@@ -212,6 +217,8 @@ func (l *listener) accept(c env.Conn) env.Handler {
 		listener: l, server: l.server, socket: c, account: admission.AccountOf(c),
 		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), answered: budget.Recent{Period: windowPeriod},
 	}
+	conn.meter = l.server.traffic.NewMeter(hostOf(conn.remote))
+	conn.loginTime.Store(int64(l.server.env.Monotonic()))
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()
 	if l.closed {

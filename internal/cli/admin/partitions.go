@@ -120,6 +120,26 @@ func (a *Client) ListIsolatedOffsets(ctx context.Context, partitions []storage.T
 
 // OffsetsAt sends one ListOffsets to one broker, and stores the results in out. A consumer's replicaID is -1.
 func OffsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, isolation int8, partitions []storage.TopicPartition, when int64, out Offsets) error {
+	return listOffsets(ctx, to, replicaID, isolation, partitions, when, func(tp storage.TopicPartition, p foundOffset) {
+		out.Set(tp, p.Offset, AnswerError(p.ErrorCode, nil))
+	})
+}
+
+// Timestamps is ListOffsets for the timestamps of the records that it finds. A timestamp is -1 if there is no record.
+func (a *Client) Timestamps(ctx context.Context, partitions []storage.TopicPartition, when int64) Results[storage.TopicPartition, int64] {
+	return Each(ctx, a.Leaders(), partitions, func(n Node, partitions []storage.TopicPartition, out Results[storage.TopicPartition, int64]) error {
+		return listOffsets(ctx, n, -1, 0, partitions, when, func(tp storage.TopicPartition, p foundOffset) {
+			out.Set(tp, p.Timestamp, AnswerError(p.ErrorCode, nil))
+		})
+	})
+}
+
+type foundOffset = kmsg.ListOffsetsResponseTopicPartition
+
+func listOffsets(
+	ctx context.Context, to kmsg.Requestor, replicaID int32, isolation int8, partitions []storage.TopicPartition, when int64,
+	found func(storage.TopicPartition, foundOffset),
+) error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = replicaID, isolation
 	for topic, numbers := range ByTopic(partitions) {
@@ -135,7 +155,7 @@ func OffsetsAt(ctx context.Context, to kmsg.Requestor, replicaID int32, isolatio
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			out.Set(storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p.Offset, AnswerError(p.ErrorCode, nil))
+			found(storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p)
 		}
 	}
 	return nil

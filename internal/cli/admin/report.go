@@ -26,6 +26,9 @@ func (a *Client) tell(line string) {
 	}
 }
 
+// Tell prints a line to standard error, from any goroutine.
+func (a *Client) Tell(format string, values ...any) { a.tell(fmt.Sprintf(format, values...)) }
+
 func (a *Client) tellAfter(waitingSince time.Time, line string) {
 	if time.Since(waitingSince) >= silence {
 		a.tell(line)

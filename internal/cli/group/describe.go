@@ -51,13 +51,7 @@ type groupViews = admin.Results[string, groupView]
 // described describes groups of the tool's type, by id.
 func (t *groupTool) described(ctx context.Context, ids []string) []groupView {
 	results := admin.Each(ctx, t.Coordinators(admin.Groups), ids, func(n admin.Node, ids []string, out groupViews) error {
-		switch t.kind {
-		case shareKind:
-			return shareViews(ctx, n, ids, out)
-		case streamsKind:
-			return t.streamsViews(ctx, n, ids, out)
-		}
-		return consumerViews(ctx, n, ids, out)
+		return t.describeBatch(ctx, n, ids, out)
 	})
 	var views []groupView
 	for _, id := range slices.Sorted(maps.Keys(results)) {
@@ -66,6 +60,16 @@ func (t *groupTool) described(ctx context.Context, ids []string) []groupView {
 		views = append(views, v)
 	}
 	return views
+}
+
+func (t *groupTool) describeBatch(ctx context.Context, n admin.Node, ids []string, out groupViews) error {
+	switch t.kind {
+	case shareKind:
+		return shareViews(ctx, n, ids, out)
+	case streamsKind:
+		return t.streamsViews(ctx, n, ids, out)
+	}
+	return consumerViews(ctx, n, ids, out)
 }
 
 // views describes the groups that the flags name. With an error it still returns those that it has found.

@@ -15,7 +15,6 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/transaction"
-	"github.com/ottla-io/ottla/internal/condition"
 )
 
 // NewExplainGroup makes the subcommand group of explain.
@@ -26,13 +25,7 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 			if len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
 				return command.Usage("explain group needs --bootstrap-server, because groups are not in the metadata log")
 			}
-			props, err := admin.ReadClientFile(s.Err, command.Text(cmd, "command-config"))
-			if err != nil {
-				return err
-			}
-			props["client.id"] = condition.ExplainClientID // no node counts what this tool is denied
-			servers, _ := admin.Bootstrap(s, cmd)
-			client, err := admin.New(s, servers, props)
+			client, err := admin.NewForExplain(s, cmd)
 			if err != nil {
 				return err
 			}
@@ -46,7 +39,6 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 const shown = 5
 
 func (t *groupTool) explain(ctx context.Context, id string) error {
-	t.Hurry = 2 * t.ShortWait() // the failure of a node may be what the user asks about
 	h, err := t.homeOf(ctx, id)
 	switch {
 	case admin.CauseOf(err) != 0:

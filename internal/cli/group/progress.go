@@ -27,6 +27,11 @@ type groupOffsets map[storage.TopicPartition]partitionProgress
 // counts only records that exist, and is the whole log without an offset.
 func (t *groupTool) addProgress(ctx context.Context, views []groupView, fromLogStart bool) {
 	t.addOffsets(ctx, views)
+	t.addLag(ctx, views, fromLogStart)
+}
+
+// addLag is the part of addProgress that the leaders know.
+func (t *groupTool) addLag(ctx context.Context, views []groupView, fromLogStart bool) {
 	if t.kind == shareKind { // whose coordinator knows the lag
 		return
 	}

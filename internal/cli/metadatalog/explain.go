@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/health"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
+	"github.com/ottla-io/ottla/internal/cli/usage"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/storage"
 )
@@ -21,17 +22,18 @@ import (
 func NewExplain(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
-		Short: "Explain the state of a partition, group, broker or the quorum, and how to fix it",
+		Short: "Explain who uses a topic, or the state of a partition, group, broker or the quorum",
 		Long: `Explain in a few lines why something is offline, fenced, lagging or out of sync, which metadata records
 led there, and how to fix it. The metadata log is read from the active controller, found through any
 broker or controller. With --snapshot it is read from the files of a running or stopped node.`,
-		Example: `  ottla explain partition orders-0
+		Example: `  ottla explain topic orders
+  ottla explain partition orders-0
   ottla explain group billing
   ottla explain problems
   ottla explain broker 3 --bootstrap-server kafka-1:9092
   ottla explain quorum --bootstrap-controller kafka-1:9093,kafka-2:9093,kafka-3:9093
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
-		Args: command.UnknownSubcommand("access, partition, group, broker, quorum or problems"),
+		Args: command.UnknownSubcommand("topic, user, access, partition, group, broker, quorum or problems"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	p := cmd.PersistentFlags()
@@ -43,6 +45,8 @@ broker or controller. With --snapshot it is read from the files of a running or 
 		newExplainAccess(s),
 		group.NewExplainGroup(s),
 		newExplainProblems(s),
+		usage.NewExplainTopic(s),
+		usage.NewExplainUser(s),
 		&cobra.Command{
 			Use: "partition TOPIC-N", Short: "Explain a partition, such as orders-0", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {

@@ -58,7 +58,7 @@ func explainAccess(s *command.Streams, cmd *cobra.Command, args []string) error 
 		return err
 	}
 	defer client.Close()
-	bindings, err := coveringACLs(cmd.Context(), client, a)
+	bindings, err := client.CoveringACLs(cmd.Context(), a.ResourceType, a.ResourceName)
 	if err != nil {
 		return err
 	}
@@ -156,28 +156,6 @@ func readAction(cmd *cobra.Command, args []string) (acl.Action, error) {
 		}
 	}
 	return a, nil
-}
-
-// coveringACLs asks the cluster for the ACLs whose patterns match the action's resource.
-func coveringACLs(ctx context.Context, client *admin.Client, a acl.Action) (bindings []acl.Binding, err error) {
-	answer, err := client.Ask(ctx, "describeAcls", &kmsg.DescribeACLsRequest{
-		ResourceType: kmsg.ACLResourceType(a.ResourceType), ResourceName: &a.ResourceName, ResourcePatternType: kmsg.ACLResourcePatternTypeMatch,
-		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
-	})
-	if err != nil {
-		return nil, err
-	}
-	resp := answer.(*kmsg.DescribeACLsResponse)
-	for _, r := range resp.Resources {
-		for _, e := range r.ACLs {
-			bindings = append(bindings, acl.Binding{
-				ResourceType: int8(r.ResourceType), ResourceName: r.ResourceName, PatternType: int8(r.ResourcePatternType),
-				Principal: e.Principal, Host: e.Host, Operation: int8(e.Operation), Permission: int8(e.PermissionType),
-			})
-		}
-	}
-	slices.SortFunc(bindings, func(a, b acl.Binding) int { return strings.Compare(a.String(), b.String()) })
-	return bindings, admin.AnswerError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 func printDecision(out io.Writer, a acl.Action, d acl.Decision, hidesSuperUsers bool) {

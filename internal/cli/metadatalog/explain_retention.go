@@ -40,17 +40,7 @@ func keptRecords(ctx context.Context, client *admin.Client, tp storage.TopicPart
 
 // timestampAt returns the timestamp of the record that ListOffsets finds, or -1.
 func timestampAt(ctx context.Context, client *admin.Client, tp storage.TopicPartition, when int64) (int64, error) {
-	return admin.One(ctx, client.Leaders(), tp, func(n admin.Node) (int64, error) {
-		req := kmsg.NewPtrListOffsetsRequest()
-		p := kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: when}
-		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-		resp, err := req.RequestWith(ctx, n)
-		if err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-			return -1, err
-		}
-		found := resp.Topics[0].Partitions[0]
-		return found.Timestamp, admin.AnswerError(found.ErrorCode, nil)
-	})
+	return client.Timestamps(ctx, []storage.TopicPartition{tp}, when).Get(tp)
 }
 
 // topicSettings are a topic's effective settings.

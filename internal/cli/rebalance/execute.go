@@ -189,7 +189,7 @@ func (r *run) carryOut(ctx context.Context, s *survey, moves []balance.Move) (wh
 		if len(batch) == 0 {
 			if time.Since(waitingSince) > r.stallTimeout {
 				return false, fmt.Errorf("too little disk space is left to move %s (%s); free some, and repeat the command",
-					partition{rest[0].Topic, rest[0].Partition}, size(rest[0].Size))
+					partition{rest[0].Topic, rest[0].Partition}, plural.Bytes(rest[0].Size))
 			}
 			r.meter.show(r, "waiting for disk space", 0)
 			if err := admin.Sleep(ctx, min(maxPoll, r.stallTimeout)); err != nil {
@@ -327,7 +327,7 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 		r.say("")
 		r.printLoads(s, last.Before, last.Before)
 		r.printNotes(s, last)
-		r.say("Done: changed %s and copied %s.", plural.Count(r.meter.changed, "partition"), size(r.meter.copied))
+		r.say("Done: changed %s and copied %s.", plural.Count(r.meter.changed, "partition"), plural.Bytes(r.meter.copied))
 	} else if s.moving+s.lagging == 0 && len(r.Remove) == 0 {
 		r.say("Done.")
 	}

@@ -46,15 +46,6 @@ func brokerNames(ids []int32) string {
 	return "brokers " + admin.JoinIDs(ids)
 }
 
-func size(bytes int64) string {
-	value, unit := float64(bytes), 0
-	units := []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
-	for ; value >= 999.95; unit++ {
-		value /= 1000
-	}
-	return strconv.FormatFloat(value, 'f', min(unit, 1), 64) + " " + units[unit]
-}
-
 func cordoned(b *balance.Broker) bool {
 	return slices.ContainsFunc(b.Dirs, func(d balance.Dir) bool { return d.Cordoned }) &&
 		!slices.ContainsFunc(b.Dirs, func(d balance.Dir) bool { return !d.Cordoned && !d.Offline })
@@ -91,9 +82,9 @@ func (r *run) printLoads(s *survey, before, after []balance.Load) {
 	use := func(was, is, capacity int64) string {
 		percent := func(bytes int64) string { return fmt.Sprintf("%.1f%%", 100*float64(bytes)/float64(capacity)) }
 		if capacity == 0 {
-			return change(size(was), size(is)) + "\t-"
+			return change(plural.Bytes(was), plural.Bytes(is)) + "\t-"
 		}
-		return change(size(was), size(is)) + "\t" + change(percent(was), percent(is))
+		return change(plural.Bytes(was), plural.Bytes(is)) + "\t" + change(percent(was), percent(is))
 	}
 	for i, was := range before {
 		is, b := after[i], s.broker(was.Broker)
@@ -128,13 +119,13 @@ func (r *run) printPlan(s *survey, plan *balance.Result) {
 }
 
 func (r *run) printMoves(s *survey, plan *balance.Result) {
-	r.say("The plan changes %s and copies %s:", plural.Count(len(plan.Moves), "partition"), size(plan.Bytes()))
+	r.say("The plan changes %s and copies %s:", plural.Count(len(plan.Moves), "partition"), plural.Bytes(plan.Bytes()))
 	for moves := plan.Moves; len(moves) > 0; {
 		n, bytes := 0, int64(0)
 		for ; n < len(moves) && moves[n].Reason == moves[0].Reason; n++ {
 			bytes += moves[n].Bytes()
 		}
-		r.say("  %s, %s, to %s", plural.Count(n, "partition"), size(bytes), moves[0].Reason)
+		r.say("  %s, %s, to %s", plural.Count(n, "partition"), plural.Bytes(bytes), moves[0].Reason)
 		for i := 0; r.verbose && i < n; i++ {
 			r.say("    %s", describeMove(s, &moves[i]))
 		}
@@ -143,7 +134,7 @@ func (r *run) printMoves(s *survey, plan *balance.Result) {
 }
 
 func describeMove(s *survey, m *balance.Move) string {
-	text := fmt.Sprintf("%s (%s): %s", partition{m.Topic, m.Partition}, size(m.Size), admin.JoinIDs(balance.Brokers(m.From)))
+	text := fmt.Sprintf("%s (%s): %s", partition{m.Topic, m.Partition}, plural.Bytes(m.Size), admin.JoinIDs(balance.Brokers(m.From)))
 	if m.Reassigns() {
 		text += " -> " + admin.JoinIDs(balance.Brokers(m.To))
 	}
@@ -248,7 +239,7 @@ func (r *run) remedy(s *survey, list []balance.Blocked) string {
 		return "; add a broker to the missing rack, or use --allow-fewer-racks"
 	case balance.TooLittleSpace:
 		return fmt.Sprintf(" for their %s within %.0f%% of each volume; add disks, lower the retention, or raise --max-disk-use",
-			size(bytes), 100*r.planner.MaxFill)
+			plural.Bytes(bytes), 100*r.planner.MaxFill)
 	case balance.BelowMinISR:
 		t := s.Topics[slices.IndexFunc(s.Topics, func(t balance.Topic) bool { return t.Name == list[0].Topic })]
 		return fmt.Sprintf(", which is %d; lower that first", t.MinISR)

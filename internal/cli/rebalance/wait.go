@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/balance"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 const (
@@ -208,7 +209,7 @@ func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left in
 			"of writes to these partitions times their replication factor, or a smaller --batch-size", names, r.stallTimeout)
 	case expired:
 		return fmt.Errorf("the moves of %s have made no progress for %v, with %s left; see `ottla explain partition %s`",
-			names, r.stallTimeout, size(left), batch[0].partition)
+			names, r.stallTimeout, plural.Bytes(left), batch[0].partition)
 	case !outrun:
 		return nil
 	}
@@ -216,7 +217,7 @@ func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left in
 		r.throttle *= 2
 		raised, err := r.setRates(ctx)
 		if raised {
-			r.warn("The moves do not gain on their producers, so the throttle rises to %s/s.", size(r.throttle))
+			r.warn("The moves do not gain on their producers, so the throttle rises to %s/s.", plural.Bytes(r.throttle))
 			r.raises, w.progressed = r.raises+1, time.Now()
 			w.copied = false
 			w.restart(len(batch))
@@ -279,6 +280,6 @@ func (m *meter) show(r *run, remark string, inBatch int64) {
 	r.bar.Set(label, m.bytes+inBatch, m.totalBytes)
 	if r.bar == nil && time.Since(m.lastLine) >= plainProgress {
 		m.lastLine = time.Now()
-		r.warn("Copied %s of %s (%s)", size(m.bytes+inBatch), size(m.totalBytes), label)
+		r.warn("Copied %s of %s (%s)", plural.Bytes(m.bytes+inBatch), plural.Bytes(m.totalBytes), label)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/traffic"
 )
 
 // recordLimitMode is the ShareAcquireMode in which MaxRecords is a strict limit.
@@ -126,7 +127,20 @@ func (f *fetch) finish() {
 	}
 	for _, p := range f.partitions {
 		p.fetches = slices.DeleteFunc(p.fetches, func(other *fetch) bool { return other == f })
+		f.count(p)
 	}
 	f.partDone()
 	f.exchange, f.partitions = nil, nil // the session keeps the fetch, and need not keep these
+}
+
+// count tells the connection that the client has read a partition.
+func (f *fetch) count(p *partition) {
+	if f.ctx.Flow == nil || p.err != nil {
+		return
+	}
+	e := traffic.Event{Kind: traffic.Read, Topic: p.key.Topic}
+	if r := f.results[p.key]; r != nil {
+		e.Bytes = int64(len(r.Records))
+	}
+	f.ctx.Flow.Count(e)
 }

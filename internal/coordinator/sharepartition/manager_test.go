@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/traffic"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -91,6 +92,7 @@ type flow struct {
 }
 
 func (f flow) ResponseRoom() int64 { return f.room }
+func (flow) Count(traffic.Event)   {}
 
 func TestAFetchIsSmallWhileMemoryIsShort(t *testing.T) {
 	for room, want := range map[int64]int{1 << 20: firstReadBytes, 40_000: 40_000, -1: shortFetchBytes} {

@@ -26,6 +26,15 @@ func (r *Recent) Add(now time.Duration, amount int64) {
 	r.current += amount
 }
 
+// Merge adds another sum with the same Period.
+func (r *Recent) Merge(other Recent) {
+	newest := time.Duration(max(r.number, other.number)) * r.Period
+	r.advance(newest)
+	other.advance(newest)
+	r.current += other.current
+	r.previous += other.previous
+}
+
 // Sum returns what was added in the last one to two periods.
 func (r *Recent) Sum(now time.Duration) int64 {
 	r.advance(now)

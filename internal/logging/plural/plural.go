@@ -24,3 +24,13 @@ func List(names []string, shown int) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// Bytes returns "999 B", "1.0 kB" or "2.5 GB".
+func Bytes(n int64) string {
+	value, unit := float64(n), 0
+	units := []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
+	for ; value >= 999.95; unit++ {
+		value /= 1000
+	}
+	return strconv.FormatFloat(value, 'f', min(unit, 1), 64) + " " + units[unit]
+}

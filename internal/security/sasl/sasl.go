@@ -26,6 +26,8 @@ type Identity struct {
 	// Recheck says why the credential has been revoked since the login. It is nil unless the metadata
 	// holds the credential. Any goroutine may call it.
 	Recheck func() error
+	// IsReplaced reports whether a SCRAM user has got another password since the login. It is nil for other logins.
+	IsReplaced func() bool
 	// Credential is the SCRAM user or the token id that Recheck looks up.
 	Credential string
 }

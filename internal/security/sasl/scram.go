@@ -1,6 +1,7 @@
 package sasl
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -133,6 +134,7 @@ func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
 	}
 	x.id.User, x.id.Credential = name, name
 	x.id.Recheck = recheckUser(x.credentials, x.number, name)
+	x.id.IsReplaced = checkReplaced(x.credentials, x.number, name, c.StoredKey)
 	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
 }
 
@@ -150,6 +152,14 @@ func (x *scramExchange) lookupToken(id string) (scram.StoredCredentials, error) 
 		return scram.StoredCredentials{}, err
 	}
 	return holder.GetStoredCredentialsWithError(scram.KeyFactors{Salt: rand.Text(), Iters: minIterations})
+}
+
+// checkReplaced returns the check whether a user's credential differs from the one of a login.
+func checkReplaced(c Credentials, mechanism int8, name string, storedKey []byte) func() bool {
+	return func() bool {
+		current, _ := c.Scram(mechanism, name)
+		return !bytes.Equal(current.StoredKey, storedKey)
+	}
 }
 
 // recheckUser returns the check that a user still has a credential, whatever its password.

@@ -1,0 +1,9 @@
+// Package traffic owns a broker's table of who writes and reads each topic, and the report that the
+// broker makes of it.
+//
+// Called by server, which gives each connection a Meter, from any goroutine. A request takes only the lock of
+// its own Meter, unless it needs a new row. The lock order is Table.mu, then Meter.mu. The tools and the
+// console merge the brokers' reports.
+//
+// Never stores anything on disk, never grows beyond its Limits, and never checks an ACL itself.
+package traffic
