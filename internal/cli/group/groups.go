@@ -29,7 +29,8 @@ func NewConsumerGroups(s *command.Streams) *cobra.Command {
 --reset-offsets only shows what would change, unless --execute is given. --topic is TOPIC or TOPIC:0,1,2.`,
 		Example: `  ottla consumer-groups --list
   ottla consumer-groups --describe --group billing
-  ottla consumer-groups --reset-offsets --group billing --topic orders --to-earliest --execute`,
+  ottla consumer-groups --reset-offsets --group billing --topic orders --to-earliest --execute
+  ottla consumer-groups --reset-offsets --group billing --topic orders:3 --shift-by 1 --execute --force`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return consumerGroups(s, cmd) },
 	}
@@ -51,7 +52,7 @@ var groupActions = []groupAction{
 	{"list", "list the groups", listGroups},
 	{"describe", "describe groups", describeGroups},
 	{"delete", "delete groups", deleteGroups},
-	{"reset-offsets", "reset the offsets of groups without members", resetOffsets},
+	{"reset-offsets", "reset the offsets of groups without members, or with --force of running ones", resetOffsets},
 	{"delete-offsets", "delete the offsets of a group for topics", deleteOffsets},
 }
 
@@ -121,11 +122,18 @@ func (t *groupTool) markUnlessAbsent(err error) {
 
 // isOnlyAbsent reports whether each cause of an error is a group, a topic or a partition that does not exist.
 func isOnlyAbsent(err error) bool {
+	return isEachCause(err, func(cause error) bool {
+		hasOtherType := strings.Contains(cause.Error(), " is not a ") // only the message tells that from an absent group, in Kafka too
+		return (isNotFound(cause) && !hasOtherType) || errors.Is(cause, kerr.UnknownTopicOrPartition)
+	})
+}
+
+// isEachCause reports whether all errors that are joined in err pass a test.
+func isEachCause(err error, test func(error) bool) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		return !slices.ContainsFunc(joined.Unwrap(), func(cause error) bool { return !isOnlyAbsent(cause) })
+		return !slices.ContainsFunc(joined.Unwrap(), func(cause error) bool { return !isEachCause(cause, test) })
 	}
-	hasOtherType := strings.Contains(err.Error(), " is not a ") // only the message tells that from an absent group, in Kafka too
-	return (isNotFound(err) && !hasOtherType) || errors.Is(err, kerr.UnknownTopicOrPartition)
+	return test(err)
 }
 
 func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
@@ -158,6 +166,7 @@ func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
 	return command.Exclude(cmd, [][]string{
 		{"group", "list"}, {"topic", "list", "describe", "all-topics"}, {"dry-run", "delete", "delete-offsets"},
 		{"state", "delete", "delete-offsets", "reset-offsets"}, {"type", "delete", "delete-offsets", "reset-offsets", "describe"},
+		{"force", "list", "describe", "delete", "delete-offsets"},
 	})
 }
 

@@ -37,6 +37,9 @@ func resetFlags(cmd *cobra.Command, kind string) {
 	f.Bool("dry-run", false, "show what would change, and change nothing")
 	f.Bool("execute", false, "change the offsets")
 	f.Bool("export", false, "print the new offsets as CSV")
+	if kind != shareKind {
+		f.Bool("force", false, "also reset a running group: remove its members, which rejoin and go on from the new offsets")
+	}
 }
 
 func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error {

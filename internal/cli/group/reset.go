@@ -26,7 +26,10 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 		defer func() { t.Out = out }()
 	}
 	views, unlisted := t.views(ctx)
-	views = t.inactive(views)
+	views = t.resettable(views)
+	if command.Given(t.cmd, "force") && command.Given(t.cmd, "execute") {
+		t.settleAll(ctx, views)
+	}
 	if len(healthyIDs(views)) == 0 && (unlisted != nil || len(views) > 0) {
 		return errors.Join(unlisted, t.failures(views))
 	}
@@ -63,13 +66,16 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 	return err
 }
 
-// inactive names the groups that have members, and returns the others.
-func (t *groupTool) inactive(views []groupView) (rest []groupView) {
+// resettable names the groups that have members, unless --force is given, and returns the others.
+func (t *groupTool) resettable(views []groupView) (rest []groupView) {
 	for _, v := range views {
 		if isNotFound(v.err) && t.kind != streamsKind { // only its members can create a streams group
 			v.err = nil
-		} else if v.err == nil && v.state != "Empty" && v.state != "Dead" {
+		} else if v.isRunning() && !command.Given(t.cmd, "force") {
 			groupError(t.Streams, fmt.Sprintf("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", v.id, v.state))
+			if t.kind != shareKind {
+				t.Tell("Stop the group's members, or add --force, which makes them rejoin and go on from the new offsets.")
+			}
 			continue
 		}
 		rest = append(rest, v)
@@ -217,13 +223,22 @@ func (t *groupTool) executeReset(ctx context.Context, views []groupView, plan ma
 		return !isKnown || result.Err != nil
 	}
 	results := admin.Singly(ctx, t.Coordinators(admin.Groups), slices.Sorted(maps.Keys(stored)), func(n admin.Node, id string) (admin.Done, error) {
-		open := slices.DeleteFunc(admin.SortedPartitions(plan[id]), func(tp storage.TopicPartition) bool { return !isOpen(id, tp) })
-		for batch := range slices.Chunk(open, offsetsPerRequest(id)) {
-			if err := store(ctx, n, id, batch, plan[id], stored[id]); err != nil {
-				return admin.Done{}, err
+		commit := func() error {
+			if hasMembers(stored[id].Failures("partition")) { // they may have committed over the offsets that were stored
+				clear(stored[id])
 			}
+			open := slices.DeleteFunc(admin.SortedPartitions(plan[id]), func(tp storage.TopicPartition) bool { return !isOpen(id, tp) })
+			for batch := range slices.Chunk(open, offsetsPerRequest(id)) {
+				if err := store(ctx, n, id, batch, plan[id], stored[id]); err != nil {
+					return err
+				}
+			}
+			return stored[id].Failures("partition")
 		}
-		return admin.Done{}, stored[id].Failures("partition")
+		if command.Given(t.cmd, "force") {
+			return admin.Done{}, t.commitByForce(ctx, n, id, commit)
+		}
+		return admin.Done{}, commit()
 	})
 	var tried []groupView
 	for i, v := range views {

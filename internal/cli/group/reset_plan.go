@@ -204,7 +204,7 @@ func (t *groupTool) checkPlanScope(ctx context.Context, views []groupView, plan 
 		}
 	}
 	if len(others) > 0 {
-		fmt.Fprintf(t.Err, "The file's offsets of group %s are not used; a reset needs a group without members, "+
+		fmt.Fprintf(t.Err, "The file's offsets of group %s are not used; a reset needs a group without members or --force, "+
 			"and --group for one that does not exist yet.\n", strings.Join(others, ", "))
 	}
 	if len(others) > 0 && command.Given(t.cmd, "all-groups") {

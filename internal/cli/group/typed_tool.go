@@ -108,6 +108,7 @@ func (t *groupTool) checkTypedFlags(action string) error {
 	return command.Exclude(t.cmd, [][]string{
 		{"group", "list"}, {topic, "list", "describe", "delete", allTopics}, {"dry-run", "delete", "delete-offsets"},
 		{"state", "delete", "delete-offsets", "reset-offsets"},
+		{"force", "list", "describe", "delete", "delete-offsets", "delete-internal-topic", "delete-all-internal-topics"},
 	})
 }
 
