@@ -110,6 +110,9 @@ func (l *Log) moveCleanedMark(offset int64) error {
 func (ld *loader) loadCleanedOffset() error {
 	l := ld.l
 	l.cleaning.cleanedOffset.Store(-1)
+	if err := ld.loadExpiry(); err != nil {
+		return err
+	}
 	if len(ld.marks.cleaned) == 0 {
 		if len(ld.marks.prefixes) == 0 {
 			l.loaded.cleanedWithoutMarks = l.CompactionHistory().CleanedTo

@@ -115,7 +115,8 @@ func (l *Log) stage() (stagedFlush, error) {
 // stageLocked is stage for a caller that holds mu. It reads the bytes back from the page cache, and
 // so also covers earlier appends that owed no fsync.
 func (l *Log) stageLocked() (stagedFlush, error) {
-	if l.journaling.journal != nil && l.journaling.link.Load() == nil {
+	// The journal would keep a copy of the records that compaction must erase in time.
+	if l.journaling.journal != nil && l.journaling.link.Load() == nil && !l.cfg.Load().HasCompactionDeadline() {
 		if err := l.linkJournal(); err != nil {
 			return stagedFlush{}, err
 		}

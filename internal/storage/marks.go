@@ -12,12 +12,13 @@ import (
 
 // A log stores some facts as the names of empty files, its marks. A rename changes such a fact at once, and
 // needs no fsync of its own wherever the old fact is still safe to believe. prefix.go, cleaned_offset.go,
-// start_mark.go and in_sync_mark.go own them.
+// start_mark.go, in_sync_mark.go and compaction_deadline.go own them.
 
 // foundMarks holds the offsets of the marks that loading has found. A directory has several of one kind only if
 // somebody has copied one log over another.
 type foundMarks struct {
 	prefixes, cleaned, starts []int64
+	expiries                  []layout.ExpiryMark
 }
 
 // readMark takes a name for which layout.IsMark holds.
@@ -30,6 +31,8 @@ func (ld *loader) readMark(name string) {
 		ld.marks.cleaned = append(ld.marks.cleaned, offset)
 	} else if offset, ok := layout.ParseStartMark(name); ok {
 		ld.marks.starts = append(ld.marks.starts, offset)
+	} else if expiry, ok := layout.ParseExpiryMark(name); ok {
+		ld.marks.expiries = append(ld.marks.expiries, expiry)
 	} else if name == layout.InSyncMark {
 		ld.l.hasInSyncMark = true
 	} else if name == layout.UnsyncedMark {

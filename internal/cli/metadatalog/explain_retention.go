@@ -84,7 +84,7 @@ func (s topicSettings) compaction() []string {
 	}
 	lines := []string{
 		"superseded records stay until their successors have left the active segment; " + s.roll(),
-		fmt.Sprintf("the cleaner then waits until %s of the closed segments is uncleaned; a lower max.compaction.lag.ms shortens both waits",
+		fmt.Sprintf("the cleaner then waits until %s of the closed segments is uncleaned; max.compaction.lag.ms ends both waits, also without a further write",
 			s.pair("min.cleanable.dirty.ratio")),
 	}
 	if s.number("min.compaction.lag.ms") > 0 {

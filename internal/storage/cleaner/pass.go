@@ -96,6 +96,7 @@ func (p *pass) beginMap() {
 	p.filter = compaction.Filter{
 		Map:          compaction.NewOffsetMap(p.opts.mapBytes(), p.opts.LoadFactor, to-from),
 		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(), EpochAt: p.l.EpochAt,
+		Expiry: compaction.Expiry{NextMs: math.MaxInt64},
 	}
 	p.filter.Transactions.Expect(p.l.AbortedIn(from, to))
 }
@@ -191,7 +192,10 @@ func (p *pass) finish() error {
 	p.stats.Stats = p.filter.Stats
 	p.stats.ended = p.env.Monotonic()
 	p.release()
-	return p.rewrite.MarkCleaned(p.dirt.FirstDirty, p.mappedEnd)
+	if err := p.rewrite.MarkCleaned(p.dirt.FirstDirty, p.mappedEnd); err != nil {
+		return err
+	}
+	return p.rewrite.NoteExpiry(p.mappedEnd, p.filter.Expiry)
 }
 
 // readKeys adds one buffer of the dirty section to the offset map.

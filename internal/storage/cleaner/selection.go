@@ -37,6 +37,7 @@ func (d candidate) bytes() int64 { return d.dirt.CleanBytes + d.dirt.CleanableBy
 type selection struct {
 	*Cleaner
 	nowMs      int64
+	backoff    time.Duration
 	mayCompact func(*storage.Log) bool
 
 	held     *storage.Log // one of the logs that were left out because their settings may be outdated, or nil
@@ -48,7 +49,7 @@ type selection struct {
 func (c *Cleaner) selectBatch(o Options) (selected []candidate, held *storage.Log) {
 	c.round.mu.Lock()
 	defer c.round.mu.Unlock()
-	s := &selection{Cleaner: c, nowMs: env.ExpiryTime(c.env).UnixMilli(), mayCompact: c.host.CompactionFilter()}
+	s := &selection{Cleaner: c, nowMs: env.ExpiryTime(c.env).UnixMilli(), backoff: o.Backoff, mayCompact: c.host.CompactionFilter()}
 	if c.env.Monotonic()-c.round.searchedAt < roundLifetime {
 		selected = s.take(o)
 	}
@@ -124,17 +125,22 @@ func (c *Cleaner) forgetFailures() {
 }
 
 // assess reports whether a log can and should be compacted now. It should if its dirty ratio exceeds
-// min.cleanable.dirty.ratio, or if it has cleanable records older than max.compaction.lag.ms.
+// min.cleanable.dirty.ratio. With max.compaction.lag.ms, it also should if it has cleanable records that are older,
+// or an expired tombstone.
 func (s *selection) assess(l *storage.Log) (next candidate, isDirty bool) {
 	cfg := l.Config()
-	if !cfg.Compact || cfg.Provisional || l.CleaningPaused() || s.isTakenOrFailed(l) || l.Unusable() {
+	if !cfg.Compact || cfg.Provisional {
+		return next, false
+	}
+	if l.CleaningPaused() || s.isTakenOrFailed(l) || l.Unusable() {
+		s.noteDelayOf(l, cfg)
 		return next, false
 	}
 	if !s.mayCompact(l) {
 		s.held = l
 		return next, false
 	}
-	described, err := l.DescribeForCleaner(cfg)
+	described, err := s.rollAndDescribe(l, cfg)
 	if err != nil {
 		s.markUncleanable(l)
 		reportDamage(l, err)
@@ -143,13 +149,38 @@ func (s *selection) assess(l *storage.Log) (next candidate, isDirty bool) {
 		return next, false
 	}
 	dirt := compaction.Assess(described, s.nowMs)
+	s.noteDelay(dirt)
+	next = candidate{log: l, dirt: dirt, failures: s.failuresOf(l)}
+	isOverdue := dirt.Delay > 0 && dirt.CleanableBytes > 0
+	hasExpired := cfg.HasCompactionDeadline() && described.HasExpiredTombstone(dirt, s.nowMs, l.Absences().HoldFrom(s.env.Monotonic()))
+	return next, (isOverdue || hasExpired || dirt.Ratio() > cfg.MinDirtyRatio) && !s.mustRest(next)
+}
+
+func (s *selection) rollAndDescribe(l *storage.Log, cfg *storage.LogConfig) (compaction.Log, error) {
+	if cfg.HasCompactionDeadline() {
+		// After any other error, the log has failed and reported that, or the next search tries again.
+		if err := l.RollForDeadline(s.backoff); isCorruption(err) {
+			return compaction.Log{}, err
+		}
+	}
+	return l.DescribeForCleaner(cfg)
+}
+
+// noteDelayOf counts the delay of a log that the thread cannot take now.
+func (s *selection) noteDelayOf(l *storage.Log, cfg *storage.LogConfig) {
+	if !cfg.HasCompactionDeadline() || l.Unusable() {
+		return
+	}
+	if described, err := l.DescribeForCleaner(cfg); err == nil {
+		s.noteDelay(compaction.Assess(described, s.nowMs))
+	}
+}
+
+func (s *selection) noteDelay(dirt compaction.Dirt) {
 	if dirt.Delay > 0 {
 		s.delayed++
 		s.maxDelay = max(s.maxDelay, dirt.Delay)
 	}
-	next = candidate{log: l, dirt: dirt, failures: s.failuresOf(l)}
-	isOverdue := dirt.Delay > 0 && dirt.CleanableBytes > 0
-	return next, (isOverdue || dirt.Ratio() > cfg.MinDirtyRatio) && !s.mustRest(next)
 }
 
 func (c *Cleaner) isTakenOrFailed(l *storage.Log) bool {

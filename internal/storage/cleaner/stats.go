@@ -26,7 +26,11 @@ type Stats struct {
 func (c *Cleaner) Stats() Stats {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
-	return c.stats
+	stats := c.stats
+	if stats.MaxDelay > 0 { // it goes on growing during a long pass
+		stats.MaxDelay += c.env.Monotonic() - stats.Searched
+	}
+	return stats
 }
 
 func (c *Cleaner) countSearch(dirty []candidate, maxDelayMs int64) {

@@ -38,7 +38,9 @@ type Filter struct {
 	MustKeep func(offset int64) bool
 	// RemovedTo is the offset after the highest expired tombstone or marker that the filter has
 	// removed. The caller may reset it.
-	RemovedTo     int64
+	RemovedTo int64
+	// Expiry describes the tombstones that the filter has kept. The caller starts NextMs at math.MaxInt64.
+	Expiry        Expiry
 	Stats         Stats
 	builder       record.Builder
 	records       []recordInfo // the records of the current batch
@@ -179,7 +181,23 @@ func (f *Filter) retains(b record.Batch, info *recordInfo) bool {
 		return true
 	}
 	horizon, ok := b.DeleteHorizon()
-	return !ok || f.Now-f.ClockLead < horizon || !f.approveRemoval(info.offset)
+	switch {
+	case !ok:
+		f.Expiry.NextMs = min(f.Expiry.NextMs, f.newHorizon())
+	case f.Now-f.ClockLead < horizon:
+		f.Expiry.NextMs = min(f.Expiry.NextMs, horizon)
+	case f.approveRemoval(info.offset):
+		return false
+	default:
+		f.Expiry.IsHeld = true
+	}
+	return true
+}
+
+// newHorizon returns the delete horizon for a batch that has none. It is bounded, because timestamps are stored
+// relative to it, and clients turn the difference into a duration.
+func (f *Filter) newHorizon() int64 {
+	return f.Now + min(f.DeleteRetention, duration.Forever.Milliseconds())
 }
 
 // approveRemoval reports whether the expired tombstone or marker at offset may be removed. If so,
@@ -206,8 +224,7 @@ func (f *Filter) rebuild(dst []byte, b record.Batch, setHorizon bool) ([]byte, e
 	f.beginBatch(b, b.Compression())
 	horizon, hasHorizon := b.DeleteHorizon()
 	if setHorizon {
-		// Timestamps are stored relative to the horizon, and clients turn the difference into a duration.
-		horizon, hasHorizon = f.Now+min(f.DeleteRetention, duration.Forever.Milliseconds()), true
+		horizon, hasHorizon = f.newHorizon(), true
 	}
 	if hasHorizon {
 		f.builder.SetDeleteHorizon(horizon)

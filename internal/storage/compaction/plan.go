@@ -12,6 +12,8 @@ type Segment struct {
 	// timestamps. First is the largest timestamp of its first batch. The two are needed only for
 	// min.compaction.lag.ms and max.compaction.lag.ms.
 	Largest, First int64
+	// Appended is when it got its first record, by the broker's clock. It is 0 without records or max.compaction.lag.ms.
+	Appended int64
 }
 
 // Log describes a log for the planning of a pass.
@@ -23,6 +25,22 @@ type Log struct {
 	Cleaned  int64     // the offset below which the log is already compacted, or -1
 	MinLag   int64     // ms, min.compaction.lag.ms
 	MaxLag   int64     // ms, max.compaction.lag.ms
+	Expiry   Expiry
+}
+
+// Expiry says when a pass can remove a tombstone from the compacted part of a log. The zero value means at once.
+type Expiry struct {
+	NextMs int64 // the earliest delete horizon that lies ahead, or math.MaxInt64
+	IsHeld bool  // a tombstone has expired, and stays for a replica that is behind
+}
+
+// HasExpiredTombstone reports whether a pass would remove a tombstone, although the log may have no dirty records.
+// The tombstones from the offset holdFrom on must stay. Those that were held wait until all of them can go.
+func (l Log) HasExpiredTombstone(d Dirt, now, holdFrom int64) bool {
+	// A pass must cover the whole compacted part, and know whether the last batch of that is the log's last one.
+	canPass := d.CleanBytes > 0 && d.FirstDirty <= d.FirstUncleanable && d.FirstUncleanable <= l.Stable
+	isReleased := l.Expiry.IsHeld && holdFrom >= d.FirstUncleanable
+	return canPass && (l.Expiry.NextMs <= now || isReleased)
 }
 
 // Dirt says which part of a log needs compaction (Kafka's OffsetsToClean). A log consists of a
@@ -33,7 +51,7 @@ type Dirt struct {
 	// that must not be compacted yet, and is always a segment's base offset.
 	FirstDirty, FirstUncleanable int64
 	CleanBytes, CleanableBytes   int64 // the sizes of the clean and of the dirty section
-	// Delay is how many ms the oldest dirty segment is past max.compaction.lag.ms, or 0.
+	// Delay is how many ms the oldest dirty segment, or the active one, is past max.compaction.lag.ms, or 0.
 	Delay int64
 }
 
@@ -70,17 +88,21 @@ func Assess(l Log, now int64) Dirt {
 	for _, s := range l.Segments[segmentIndexOf(l.Segments, min(d.FirstDirty, d.FirstUncleanable)):uncleanable] {
 		d.CleanableBytes += s.Size
 	}
-	d.Delay = delayBeyondMaxLag(dirty, now, max(l.MaxLag, 0))
+	unrolled := []Segment{{Appended: l.Segments[active].Appended}} // no timestamp makes it roll without a write
+	d.Delay = max(delayBeyondMaxLag(dirty, now, max(l.MaxLag, 0)), delayBeyondMaxLag(unrolled, now, max(l.MaxLag, 0)))
 	return d
 }
 
 // delayBeyondMaxLag returns by how many ms the age of the oldest first batch among the segments
-// exceeds maxLag, or 0.
+// exceeds maxLag, or 0. A batch is as old as its timestamp or its append, whichever is earlier.
 func delayBeyondMaxLag(dirty []Segment, now, maxLag int64) int64 {
 	earliest := int64(math.MaxInt64)
 	for _, s := range dirty {
 		if s.First > 0 {
 			earliest = min(earliest, s.First)
+		}
+		if s.Appended > 0 {
+			earliest = min(earliest, s.Appended)
 		}
 	}
 	if deadline := now - maxLag; earliest < deadline {

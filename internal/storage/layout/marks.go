@@ -8,6 +8,7 @@ const (
 	prefixMarkFormat  = "ottla-prefix-%d" + DeletedSuffix
 	gapMarkFormat     = "ottla-gap-%d-%d" + DeletedSuffix
 	cleanedMarkFormat = "ottla-cleaned-%d" + DeletedSuffix
+	expiryMarkFormat  = "ottla-expiry-%d-%d" + DeletedSuffix
 	startMarkFormat   = "ottla-start-%d" + DeletedSuffix
 )
 
@@ -53,11 +54,24 @@ func ParseGapMark(name string) (g GapMark, ok bool) {
 	return g, err == nil && name == g.Name()
 }
 
+// ExpiryMark says that no tombstone below the offset CleanedTo expires before the Unix time NextMs.
+type ExpiryMark struct{ CleanedTo, NextMs int64 }
+
+// Name returns the name of the mark's file.
+func (e ExpiryMark) Name() string { return fmt.Sprintf(expiryMarkFormat, e.CleanedTo, e.NextMs) }
+
+// ParseExpiryMark is the inverse of ExpiryMark.Name.
+func ParseExpiryMark(name string) (e ExpiryMark, ok bool) {
+	_, err := fmt.Sscanf(name, expiryMarkFormat, &e.CleanedTo, &e.NextMs)
+	return e, err == nil && name == e.Name()
+}
+
 // IsMark reports whether name is that of a mark of any kind.
 func IsMark(name string) bool {
 	_, isPrefix := ParsePrefixMark(name)
 	_, isGap := ParseGapMark(name)
 	_, isCleaned := ParseCleanedMark(name)
 	_, isStart := ParseStartMark(name)
-	return isPrefix || isGap || isCleaned || isStart || name == InSyncMark || name == UnsyncedMark
+	_, isExpiry := ParseExpiryMark(name)
+	return isPrefix || isGap || isCleaned || isStart || isExpiry || name == InSyncMark || name == UnsyncedMark
 }
