@@ -46,6 +46,8 @@ type Reader struct {
 	Partition int32
 	// MayBeFollower is set unless the broker must lead the partition.
 	MayBeFollower bool
+	// IncludesUncommitted makes it read as a read_uncommitted consumer instead.
+	IncludesUncommitted bool
 
 	// DecodedBytes is about the memory of all records that the reader has fetched.
 	DecodedBytes int
@@ -120,6 +122,9 @@ func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponse
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.Partition, r.next, maxBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.IsolationLevel, req.MaxBytes = readCommitted, maxBytes
+	if r.IncludesUncommitted {
+		req.IsolationLevel = 0
+	}
 	if maxBytes == fetchBytes {
 		req.MinBytes, req.MaxWaitMillis = 1, 500 // a tiered read needs the time
 	}
@@ -134,7 +139,7 @@ func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponse
 			return nil, r.Check(resp.ErrorCode)
 		case len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1:
 			found := &resp.Topics[0].Partitions[0]
-			isHeldBack := resp.ThrottleMillis > 0 && found.ErrorCode == 0 && len(found.RecordBatches) == 0 && r.next < found.LastStableOffset
+			isHeldBack := resp.ThrottleMillis > 0 && found.ErrorCode == 0 && len(found.RecordBatches) == 0 && r.next < r.readableEnd(found)
 			if !isHeldBack || maxBytes < fetchBytes {
 				return found, r.Check(found.ErrorCode)
 			}
@@ -145,6 +150,13 @@ func (r *Reader) fetch(ctx context.Context, maxBytes int32) (*kmsg.FetchResponse
 			return nil, r.errLeftOut()
 		}
 	}
+}
+
+func (r *Reader) readableEnd(p *kmsg.FetchResponseTopicPartition) int64 {
+	if r.IncludesUncommitted {
+		return p.HighWatermark
+	}
+	return p.LastStableOffset
 }
 
 // Watermarks are a replica's high watermark and last stable offset.
@@ -211,11 +223,14 @@ func (r *Reader) Peek(ctx context.Context, end int64) (*kgo.Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(p.RecordBatches) == 0 && p.LastStableOffset >= end {
+		if len(p.RecordBatches) == 0 && r.readableEnd(p) >= end {
 			r.next = end // compaction has left nothing in between
 			break
 		}
 		options := kgo.ProcessFetchPartitionOpts{Offset: r.next, IsolationLevel: kgo.ReadCommitted(), Topic: r.Topic, Partition: r.Partition}
+		if r.IncludesUncommitted {
+			options.IsolationLevel = kgo.ReadUncommitted()
+		}
 		decompressor := new(admin.ResponseDecompressor)
 		fetched, next := kgo.ProcessFetchPartition(options, p, decompressor, nil)
 		if fetched.Err != nil && !errors.Is(fetched.Err, admin.ErrFetchAgain) {

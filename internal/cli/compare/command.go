@@ -41,11 +41,19 @@ func newCommand(s *command.Streams, keyLimit int) *cobra.Command {
 		Long: `Read every replica of the compacted topics, and name each partition whose replicas would give a
 read_committed consumer different tables. It works on Kafka too, and while producers write. The exit code
 is 1 if a partition differs or could not be compared. It needs Read and DescribeConfigs on the topics, and
-does not see topics that it may not describe.`,
+does not see topics that it may not describe.
+
+With --key, name the replicas that still have a value for one key, also a superseded or an aborted one. The
+exit code is then 1 if a replica has such a value or could not be read.`,
 		Example: `  ottla compare-replicas --bootstrap-server kafka-1:9092
-  ottla compare-replicas --topic 'customers.*'`,
+  ottla compare-replicas --topic 'customers.*'
+  ottla compare-replicas --topic customers --key customer-42`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			key, err := readKey(cmd)
+			if err != nil {
+				return err
+			}
 			client, err := admin.Dial(cmd.Context(), s, cmd)
 			if err != nil {
 				return err
@@ -53,11 +61,16 @@ does not see topics that it may not describe.`,
 			defer client.Close()
 			defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 			r := &run{Streams: s, brokers: &brokers{client: client}, keyLimit: keyLimit, bar: progress.NewCounter(s.Err)}
+			if key != nil {
+				return r.findKey(cmd.Context(), command.Text(cmd, "topic"), key)
+			}
 			return r.compareAll(cmd.Context(), command.Text(cmd, "topic"))
 		},
 	}
 	admin.Flags(cmd)
 	cmd.Flags().String("topic", "", "compare the topics that match this `pattern`, whatever their cleanup.policy")
+	cmd.Flags().String("key", "", "say which replicas have a value for this `key`, instead of comparing them")
+	cmd.Flags().String("key-base64", "", "as --key, for a `key` that is no text")
 	return cmd
 }
 
