@@ -180,6 +180,8 @@ cli/command, protocol, storage, security/sasl, controller/topicname, metadata/ac
 cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;
+cli/systemd, env/real, node < cli/founding < cli/serve, cli/quorum;
+cli/command, cli/founding < cli/setup < cli;
 cli/admin, limits/budget < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
@@ -189,6 +191,7 @@ cli/admin, cli/progress, cli/serve, env/real, backup/restore, backup/upkeep, obs
 cli/admin < cli/transaction < cli/group;
 coordinator < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
+cli/configs < cli/access;
 cli/admin, controller/placement, protocol, metadata/registration < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;

@@ -7,7 +7,8 @@
 // Never formats a directory twice, and never touches records.
 //
 // Start at format.go, which is Kafka's Formatter. ensemble.go compares the directories, like
-// MetaPropertiesEnsemble. features.go, scram.go and voters.go build the bootstrap snapshot.
+// MetaPropertiesEnsemble. features.go, scram.go and voters.go build the bootstrap snapshot. founding.go has the stored
+// side of --found-or-join.
 //
 // Sources: KIP-631 (formatting), KIP-853 (voters in the bootstrap snapshot), KIP-858 (directory
 // ids), KIP-900 (SCRAM credentials), KIP-1022 (features).

@@ -32,6 +32,9 @@ type Options struct {
 	Standalone           bool   // this node alone
 	NoInitialControllers bool   // none: others have them
 	InitialControllers   string // these, id@host:port:directory-id,…
+
+	// Undecided makes the controller ask the others at its first start whether it founds the cluster (founding.go).
+	Undecided bool
 }
 
 // Result is what Format did, in this order.
@@ -150,6 +153,9 @@ func (f *formatting) writeSnapshot(dir string) error {
 		head.Voters = voterset.New(f.voters...)
 	}
 	if err := snapshot.WriteBootstrap(f.fsys, raftlog.Dir(dir), head, f.records, f.o.Now.UnixMilli()); err != nil {
+		return err
+	}
+	if err := writeUndecided(f.fsys, f.o.Config, f.o.Undecided); err != nil {
 		return err
 	}
 	return f.fsys.SyncDir(dir)

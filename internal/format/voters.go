@@ -26,13 +26,10 @@ func (o *Options) voters(rnd env.Rand) ([]voterset.Voter, error) {
 	case o.Standalone && !o.Config.HasRole(config.RoleController):
 		return nil, errors.New("--standalone makes this node the only voter, but its process.roles lacks controller")
 	case o.Standalone:
-		// Only the first listener: the node adds the others itself when it runs.
-		first := voterset.ControllerEndpoints(o.Config)[:1]
-		key := voterset.ReplicaKey{ID: o.Config.NodeID, DirectoryID: uuid.Draw(rnd.Read)}
-		return []voterset.Voter{{Key: key, Endpoints: first, MaxKRaft: voterset.MaxKRaftVersion}}, nil
+		return []voterset.Voter{soleVoter(o.Config, uuid.Draw(rnd.Read))}, nil
 	case !o.NoInitialControllers && o.Config.HasRole(config.RoleController) && len(o.Config.QuorumVoters) == 0:
 		return nil, errors.New("the initial voters are unknown: pass --standalone for a single controller, " +
-			"--initial-controllers for several, or --no-initial-controllers to join an existing quorum")
+			"--found-or-join for several, or --no-initial-controllers to join an existing quorum")
 	}
 	return nil, nil
 }

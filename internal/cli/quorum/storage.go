@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/founding"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
@@ -56,13 +57,19 @@ func newStorageFormat(s *command.Streams) *cobra.Command {
 		Use:   "format --config FILE --cluster-id ID [flags]",
 		Short: "Format the directories of a node",
 		Long: `Format the directories of a node. A controller whose configuration has no controller.quorum.voters needs one of
---standalone, --initial-controllers and --no-initial-controllers.`,
+--found-or-join, --standalone, --initial-controllers and --no-initial-controllers.
+
+With --found-or-join, all nodes take the same command, in any order, and again after a disk was replaced. The first of
+controller.quorum.bootstrap.servers founds the cluster once all the others run and none has seen an election. It joins if any has.
+If some do not answer yet, the command names them and returns, and the server waits for them. All other nodes join. The command leaves
+formatted directories alone, and refuses one whose disk is in /etc/fstab but is not mounted.`,
 		Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return storageFormat(s, cmd) },
 	}
 	f := cmd.Flags()
 	f.StringP("config", "c", "", "the node's properties `file`")
 	f.StringP("cluster-id", "t", "", "the cluster's `id`, the same for all nodes")
+	f.Bool("found-or-join", false, "join the cluster, or found it if the other controllers confirm that there is none")
 	f.BoolP("standalone", "s", false, "make this controller the only initial voter")
 	f.BoolP("no-initial-controllers", "N", false, "store no voters; the node joins an existing quorum")
 	f.StringP("initial-controllers", "I", "", "the initial voters as `id@host:port:directory-id,...`; the same on all of them")
@@ -87,7 +94,7 @@ func nodeConfig(cmd *cobra.Command) (*config.Node, error) {
 func storageFormat(s *command.Streams, cmd *cobra.Command) error {
 	f := cmd.Flags()
 	if err := errors.Join(
-		command.ArgparseOneOf(cmd, "standalone", "no-initial-controllers", "initial-controllers"),
+		command.ArgparseOneOf(cmd, "standalone", "no-initial-controllers", "initial-controllers", "found-or-join"),
 		command.ArgparseRequired(cmd, "cluster-id", "config"),
 	); err != nil {
 		return err
@@ -109,6 +116,9 @@ func storageFormat(s *command.Streams, cmd *cobra.Command) error {
 	if command.Given(cmd, "initial-controllers") && o.InitialControllers == "" {
 		return errors.New("--initial-controllers lists no controller")
 	}
+	if foundsOrJoins, _ := f.GetBool("found-or-join"); foundsOrJoins {
+		return foundOrJoin(s, o)
+	}
 	e := real.New(real.Options{})
 	o.Now = e.Now()
 	res, err := format.Format(e.FS(), e.Rand(), o)
@@ -120,11 +130,31 @@ func storageFormat(s *command.Streams, cmd *cobra.Command) error {
 	return err
 }
 
-// printFormatted says what was done, in Kafka's words.
-func printFormatted(s *command.Streams, res *format.Result, err error) {
+func foundOrJoin(s *command.Streams, o format.Options) error {
+	res, outlook, err := founding.Format(o)
+	if err == nil && len(res.Formatted) == 0 {
+		printFormatted(s, res, nil)
+		return nil
+	}
+	printUnreadable(s, res)
+	for _, d := range res.Formatted {
+		fmt.Fprintf(s.Out, "Formatting %s for node %d of cluster %s.\n", d.Path, o.Config.NodeID, o.ClusterID)
+	}
+	if err == nil {
+		fmt.Fprint(s.Out, outlook)
+	}
+	return err
+}
+
+func printUnreadable(s *command.Streams, res *format.Result) {
 	for _, dir := range res.Unreadable {
 		fmt.Fprintf(s.Out, "I/O error trying to read log directory %s. Ignoring...\n", dir)
 	}
+}
+
+// printFormatted says what was done, in Kafka's words.
+func printFormatted(s *command.Streams, res *format.Result, err error) {
+	printUnreadable(s, res)
 	switch {
 	case len(res.Records) > 0:
 		fmt.Fprintln(s.Out, bootstrapText(res.Records))

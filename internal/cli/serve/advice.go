@@ -86,8 +86,12 @@ func formatAdvice(cfg *config.Node, settings settings) string {
 	command += " ID"
 	newCluster := "A new cluster needs one ID from ottla storage random-uuid on all nodes"
 	if cfg.HasRole(config.RoleController) && len(cfg.QuorumVoters) == 0 {
-		command += " --no-initial-controllers"
-		newCluster += ", and --initial-controllers in place of the last flag"
+		if _, _, err := format.OtherControllers(cfg); err == nil {
+			command += " --found-or-join"
+		} else {
+			command += " --no-initial-controllers"
+			newCluster += ", controller.quorum.auto.join.enable=true, and --found-or-join in place of the last flag"
+		}
 	}
 	return fmt.Sprintf("If the node has run before, check that %s is mounted; if its data is lost, follow "+
 		replacementGuide+" instead. To join a cluster, format the node with that cluster's ID: %s. %s", dirs, command, newCluster)

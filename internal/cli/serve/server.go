@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/founding"
 	"github.com/ottla-io/ottla/internal/cli/systemd"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/config"
@@ -150,6 +151,13 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if err != nil {
 		return advised(err, cfg, settings)
 	}
+	interruption, err := founding.Await(e, cfg, signals)
+	if err != nil {
+		return advised(err, cfg, settings)
+	}
+	if interruption != nil {
+		return exitAfter(interruption)
+	}
 	if os.Getenv("GOGC") == "" {
 		room := uint64(garbageRoom)
 		if !cfg.HasRole(config.RoleBroker) {
@@ -247,8 +255,13 @@ func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onRead
 	if err := awaitShutdown(done, faults, signals); err != nil {
 		return serverErrors(err)
 	}
+	return exitAfter(sig)
+}
+
+// exitAfter returns the code with which a JVM exits after a signal.
+func exitAfter(sig os.Signal) error {
 	number, _ := sig.(syscall.Signal)
-	return command.Exit(128 + int(number)) // what a JVM exits with
+	return command.Exit(128 + int(number))
 }
 
 // settings are what the server was told.

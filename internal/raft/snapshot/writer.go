@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -214,6 +215,11 @@ func WriteBootstrap(fsys env.FS, logDir string, header Header, records []metadat
 
 // RemoveBootstrapVoters atomically replaces the bootstrap snapshot by one without a voter set.
 func RemoveBootstrapVoters(fsys env.FS, logDir string) error {
+	return SetBootstrapVoters(fsys, logDir, nil)
+}
+
+// SetBootstrapVoters rewrites the bootstrap snapshot with other voters.
+func SetBootstrapVoters(fsys env.FS, logDir string, voters *voterset.Set) error {
 	r, err := Open(fsys, logDir, BootstrapID)
 	if err != nil {
 		return err
@@ -223,6 +229,6 @@ func RemoveBootstrapVoters(fsys env.FS, logDir string) error {
 		return err
 	}
 	header := r.Header()
-	header.Voters = nil
+	header.Voters = voters
 	return WriteBootstrap(fsys, logDir, header, records, header.LastContainedLogTime)
 }
