@@ -210,6 +210,9 @@ func (s *Store) CheckSuccessor(next *Store, interBroker bool) error {
 // HasKey reports whether a key store is configured.
 func (s *Store) HasKey() bool { return len(s.current.Load().keys) > 0 }
 
+// TrustedPEM returns the trust store's certificates; none if the system's are trusted.
+func (s *Store) TrustedPEM() []byte { return EncodeCertificates(s.current.Load().trusted...) }
+
 // Expiry returns when the first certificate of each configured store expires, by "keystore" and
 // "truststore".
 func (s *Store) Expiry() map[string]time.Time {
