@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/cli/rebalance"
 	"github.com/ottla-io/ottla/internal/cli/serve"
+	"github.com/ottla-io/ottla/internal/cli/setup"
 	"github.com/ottla-io/ottla/internal/cli/topic"
 	"github.com/ottla-io/ottla/internal/cli/transaction"
 )
@@ -34,6 +35,9 @@ var commands = []struct {
 	make   func(s *command.Streams) *cobra.Command
 }{
 	{"server", "kafka-server-start", groupServer, serve.NewServer},                                            // serve/server.go
+	{"init", "", groupServer, setup.NewInit},                                                                  // setup/command.go
+	{"install-files", "", groupServer, setup.NewInstallFiles},                                                 // setup/install.go
+	{"install-wait", "", groupServer, setup.NewInstallWait},                                                   // setup/wait.go
 	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                               // serve/cluster.go
 	{"ready", "", groupServer, serve.NewReady},                                                                // serve/ready.go
 	{"container", "", groupServer, serve.NewContainer},                                                        // serve/entrypoints.go
@@ -46,6 +50,7 @@ var commands = []struct {
 	{"configs", "kafka-configs", groupCluster, configs.NewConfigs},                                            // configs/configs.go
 	{"features", "kafka-features", groupCluster, quorum.NewFeatures},                                          // quorum/features.go
 	{"acls", "kafka-acls", groupCluster, access.NewACLs},                                                      // access/acls.go
+	{"users", "", groupCluster, access.NewUsers},                                                              // access/users.go
 	{"delegation-tokens", "kafka-delegation-tokens", groupCluster, access.NewDelegationTokens},                // access/delegation_tokens.go
 	{"compare-replicas", "", groupCluster, compare.New},                                                       // compare/command.go
 	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},                   // partition/leader_election.go

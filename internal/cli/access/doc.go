@@ -1,4 +1,4 @@
-// Package access owns the tools that say who may do what: acls and delegation-tokens.
+// Package access owns the tools that say who may do what: acls, users and delegation-tokens.
 //
 // Called by cli through the table of tools.
 //

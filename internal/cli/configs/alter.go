@@ -239,9 +239,13 @@ func (t *configs) alterQuotas(ctx context.Context, added map[string]string, dele
 		op.Key, op.Remove = key, true
 		entry.Ops = append(entry.Ops, op)
 	}
+	return sendQuotas(ctx, t.Client, []kmsg.AlterClientQuotasRequestEntry{entry})
+}
+
+func sendQuotas(ctx context.Context, client *admin.Client, entries []kmsg.AlterClientQuotasRequestEntry) error {
 	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = append(req.Entries, entry)
-	answer, err := t.Ask(ctx, "alterClientQuotas", req)
+	req.Entries = entries
+	answer, err := client.Ask(ctx, "alterClientQuotas", req)
 	if err != nil {
 		return err
 	}

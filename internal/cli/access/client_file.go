@@ -1,0 +1,136 @@
+package access
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/certs"
+)
+
+// The values of --client.
+const (
+	javaClient       = "java"
+	librdkafkaClient = "librdkafka"
+)
+
+// clientFile is where a user's password goes. It is opened before the user is created.
+type clientFile struct {
+	library   string
+	out       io.Writer
+	file      *os.File // of --file
+	isWritten bool
+}
+
+func openClientFile(s *command.Streams, cmd *cobra.Command) (*clientFile, error) {
+	c := &clientFile{library: command.Text(cmd, "client"), out: s.Out}
+	if c.library != javaClient && c.library != librdkafkaClient {
+		return nil, command.Usagef("--client %q: use %s or %s", c.library, javaClient, librdkafkaClient)
+	}
+	if !command.Given(cmd, "file") {
+		return c, closeToOthers(s.Out)
+	}
+	path := command.Text(cmd, "file")
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return nil, fmt.Errorf("%s exists, and may have the only copy of a password; name a new file", path)
+	}
+	c.out, c.file = file, file
+	return c, err
+}
+
+// closeToOthers protects a file that the shell has just created for standard output.
+func closeToOthers(out io.Writer) error {
+	file, isFile := command.FileOf(out)
+	if !isFile {
+		return nil
+	}
+	info, err := file.Stat()
+	if err != nil || !info.Mode().IsRegular() || info.Size() > 0 || info.Mode().Perm()&0o077 == 0 {
+		return nil
+	}
+	if err := file.Chmod(0o600); err != nil {
+		return fmt.Errorf("other users could read the password in the output's file: %w; use --file", err)
+	}
+	return nil
+}
+
+func (c *clientFile) write(l *login) error {
+	text := l.forJava()
+	if c.library == librdkafkaClient {
+		text = l.forLibrdkafka()
+	}
+	_, err := io.WriteString(c.out, text)
+	if err == nil && c.file != nil {
+		err = c.file.Sync()
+	}
+	c.isWritten = err == nil
+	return err
+}
+
+// discardIfEmpty closes the file, and removes it if the command has failed before the password was in it.
+func (c *clientFile) discardIfEmpty() {
+	if c.file == nil {
+		return
+	}
+	_ = c.file.Close() // write has synced it
+	if !c.isWritten {
+		_ = os.Remove(c.file.Name())
+	}
+}
+
+func (l *login) commonLines() string {
+	return fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=%s\nsasl.mechanism=%s\n", strings.Join(l.servers, ","), l.protocol, l.mechanism)
+}
+
+func (l *login) forJava() string {
+	text := l.commonLines() + fmt.Sprintf("sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n", l.user, l.password)
+	if len(l.trust.pem) > 0 {
+		text += "ssl.truststore.type=PEM\nssl.truststore.certificates=" + certs.PropertyValue(l.trust.pem) + "\n"
+	}
+	return text
+}
+
+// forLibrdkafka names the CA's file, because the files of kcat and its kind have no values of several lines.
+func (l *login) forLibrdkafka() string {
+	text := "# SCRAM needs librdkafka 2.6.1 or later.\n" + l.commonLines() + fmt.Sprintf("sasl.username=%s\nsasl.password=%s\n", l.user, l.password)
+	switch {
+	case l.trust.file != "":
+		text += "# On another machine, copy this file too, and correct its path.\nssl.ca.location=" + l.trust.file + "\n"
+	case len(l.trust.pem) > 0:
+		text += "# Save these lines, without the #, as ca.pem.\n#" + strings.ReplaceAll(strings.TrimSpace(string(l.trust.pem)), "\n", "\n#") + "\nssl.ca.location=ca.pem\n"
+	}
+	return text
+}
+
+// trust is the authorities that the administrator's client trusts; none if it relies on the system's.
+type trust struct {
+	pem  []byte
+	file string // has these certificates and nothing else; "" if no such file is known
+}
+
+func readTrust(props map[string]string, adminFile string) (trust, error) {
+	store, err := certs.Open(config.ClientView(props), slog.New(slog.DiscardHandler))
+	if err != nil {
+		return trust{}, err
+	}
+	t := trust{pem: store.TrustedPEM()}
+	for _, path := range []string{props["ssl.truststore.location"], filepath.Join(filepath.Dir(adminFile), "ca.pem")} {
+		text, _ := config.ReadReferencedFile(path) // these are only guesses
+		if len(text) > 0 && bytes.Equal(certs.EncodeCertificates(certs.ParseCertificates(text)...), t.pem) && !bytes.Contains(text, []byte("PRIVATE KEY")) && len(t.pem) > 0 {
+			t.file, err = filepath.Abs(path)
+			break
+		}
+	}
+	return t, err
+}

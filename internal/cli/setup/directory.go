@@ -1,0 +1,251 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// The files of the directory, and of each host's directory in it.
+const (
+	layoutFile = "ottla-init.json"
+	lockFile   = ".lock"
+	caKeyFile  = "ca.key"
+	caFile     = "ca.pem"
+	adminFile  = "admin.properties"
+
+	keyStoreFile = "node.pem"
+	settingsFile = "server.properties"
+	installFile  = "install.sh"
+)
+
+const (
+	nodeName  = "ottla-node"
+	adminName = "ottla-admin"
+
+	authorityYears = 10
+)
+
+// directory is one run of ottla init.
+type directory struct {
+	layout
+	path      string
+	isNew     bool
+	authority *certs.Authority
+	notAfter  time.Time // of the certificates that this run issues
+
+	added, issued []*host
+	plan          plan
+}
+
+// writeDirectory creates a cluster's directory, adds hosts to it, or renews its certificates.
+func writeDirectory(path string, r *request, now time.Time) (*directory, error) {
+	d := &directory{path: path, isNew: !exists(filepath.Join(path, layoutFile))}
+	if d.isNew { // so that a refused command line leaves no directory behind
+		_, err := new(layout).extend(r)
+		if err != nil {
+			return nil, err
+		}
+		if err := d.create(); err != nil {
+			return nil, err
+		}
+	}
+	lock, err := real.New(real.Options{}).FS().Lock(d.file(lockFile))
+	if err != nil {
+		return nil, fmt.Errorf("lock %s against another ottla init: %w", path, err)
+	}
+	defer lock.Close()
+	d.isNew = !exists(d.file(layoutFile))
+	if err := d.prepare(r, now); err != nil {
+		return nil, err
+	}
+	return d, d.plan.apply()
+}
+
+func (d *directory) file(names ...string) string {
+	return filepath.Join(append([]string{d.path}, names...)...)
+}
+
+func (d *directory) create() error {
+	entries, err := os.ReadDir(d.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name() != lockFile && e.Name() != ".git" {
+			return fmt.Errorf("%s has %s but no %s, so nothing was written; restore that file, or name an empty directory with --dir", d.path, e.Name(), layoutFile)
+		}
+	}
+	return os.MkdirAll(d.path, 0o700)
+}
+
+// prepare makes the plan. The CA and the layout come first, so that another run can complete an interrupted one.
+func (d *directory) prepare(r *request, now time.Time) (err error) {
+	if d.isNew {
+		err = d.generate(now)
+	} else {
+		err = d.load(now)
+	}
+	if err != nil {
+		return err
+	}
+	d.notAfter = now.AddDate(1, 0, 0)
+	if d.notAfter.After(d.authority.NotAfter()) {
+		d.notAfter = d.authority.NotAfter()
+	}
+	model := d.readModel()
+	if d.added, err = d.extend(r); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(d.layout, "", "  ")
+	if err != nil {
+		return err
+	}
+	d.plan.write(d.file(layoutFile), append(text, '\n'), 0o644)
+	d.plan.writeIfMissing(d.file(".gitignore"), fmt.Appendf(nil, "%s\n%s\n%s\n%s\n", lockFile, caKeyFile, adminFile, keyStoreFile), 0o644)
+	renewsAll := len(d.added) == 0
+	for _, h := range d.Hosts {
+		if renewsAll || slices.Contains(d.added, h) || len(r.names[h.Name]) > 0 {
+			d.issued = append(d.issued, h)
+		}
+	}
+	for _, h := range d.issued {
+		if err := d.planHost(h, model); err != nil {
+			return err
+		}
+	}
+	if renewsAll || !exists(d.file(adminFile)) {
+		return d.planAdmin()
+	}
+	return nil
+}
+
+func (d *directory) generate(now time.Time) (err error) {
+	d.ClusterID = uuid.Draw(func(b []byte) { _, _ = rand.Read(b) }).String() // it never fails
+	if d.authority, err = certs.NewNamedAuthority("Ottla CA "+d.ClusterID, now.AddDate(authorityYears, 0, 0)); err != nil {
+		return err
+	}
+	key, err := d.authority.KeyPEM()
+	d.plan.write(d.file(caKeyFile), key, 0o600)
+	d.plan.write(d.file(caFile), d.authority.PEM, 0o644)
+	return err
+}
+
+func (d *directory) load(now time.Time) error {
+	if err := d.loadLayout(); err != nil {
+		return fmt.Errorf("read %s: %w; restore it from a copy. Nothing was changed", d.file(layoutFile), err)
+	}
+	key, keyErr := os.ReadFile(d.file(caKeyFile))
+	trusted, err := os.ReadFile(d.file(caFile))
+	if err = errors.Join(keyErr, err); err == nil {
+		d.authority, err = certs.LoadAuthority(trusted, key)
+	}
+	if err != nil {
+		return fmt.Errorf("read the CA in %s and %s: %w; restore them from a copy, because the nodes trust no other CA. Nothing was changed",
+			d.file(caKeyFile), caFile, err)
+	}
+	if now.After(d.authority.NotAfter()) {
+		return fmt.Errorf("the CA in %s expired on %s, so it can sign nothing; give the nodes certificates of another CA",
+			d.file(caFile), d.authority.NotAfter().Format(time.DateOnly))
+	}
+	d.plan.closeToOthers(d.file(caKeyFile))
+	return nil
+}
+
+// loadLayout checks the names, because they become paths and words of a script.
+func (d *directory) loadLayout() error {
+	text, err := os.ReadFile(d.file(layoutFile))
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields() // a rewrite would drop them
+	if err := decoder.Decode(&d.layout); err != nil {
+		return err
+	}
+	if _, err := uuid.Parse(d.ClusterID); err != nil || len(d.Hosts) == 0 || slices.Contains(d.Hosts, nil) {
+		return errors.New("it lacks the cluster's id or its hosts")
+	}
+	for _, h := range d.Hosts {
+		if name, _ := hostName(h.Name); name == "" || name != h.Name {
+			return fmt.Errorf("%q is no host name", h.Name)
+		}
+	}
+	return nil
+}
+
+func (d *directory) planHost(h *host, m *model) error {
+	path := d.file(h.Name, keyStoreFile)
+	names := append([]string{h.Name}, h.OtherNames...)
+	old, err := readKeyStore(path, d.authority.PEM)
+	if err != nil {
+		return err
+	}
+	if old != nil { // a running node refuses a certificate that lacks one of its names
+		names = append(names, namesOf(old)...)
+	}
+	keyStore, err := d.authority.Issue(nodeName, d.notAfter, withoutRepeats(names)...)
+	if err != nil {
+		return err
+	}
+	settings, err := d.settings(h, m)
+	if err != nil {
+		return err
+	}
+	d.plan.write(path, keyStore, 0o600)
+	d.plan.writeIfMissing(d.file(h.Name, caFile), d.authority.PEM, 0o644)
+	d.plan.writeIfMissing(d.file(h.Name, settingsFile), settings, 0o600) // it may come to hold passwords
+	d.plan.writeIfMissing(d.file(h.Name, installFile), d.render(installFile, h), 0o755)
+	return nil
+}
+
+func withoutRepeats(list []string) (distinct []string) {
+	for _, item := range list {
+		if !slices.Contains(distinct, item) {
+			distinct = append(distinct, item)
+		}
+	}
+	return distinct
+}
+
+const (
+	adminKey   = "ssl.keystore.key"
+	adminChain = "ssl.keystore.certificate.chain"
+)
+
+// planAdmin replaces only the key and the certificate in an existing file.
+func (d *directory) planAdmin() error {
+	path := d.file(adminFile)
+	text, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		text = setProperty(d.render(adminFile, d.Hosts[0]), "ssl.truststore.certificates", certs.PropertyValue(d.authority.PEM))
+	case err != nil:
+		return unreadableKey(path, err)
+	default:
+		old := property(text, adminKey) + "\n" + property(text, adminChain)
+		if _, err := certs.IssuedBy([]byte(old), d.authority.PEM); err != nil {
+			return unreadableKey(path, err)
+		}
+	}
+	keyStore, err := d.authority.Issue(adminName, d.notAfter)
+	if err != nil {
+		return err
+	}
+	chain := certs.EncodeCertificates(certs.ParseCertificates(keyStore)...)
+	text = setProperty(text, adminChain, certs.PropertyValue(chain))
+	text = setProperty(text, adminKey, certs.PropertyValue(bytes.TrimSuffix(keyStore, chain)))
+	d.plan.write(path, text, 0o600)
+	return nil
+}

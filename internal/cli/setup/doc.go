@@ -1,0 +1,11 @@
+// Package setup owns ottla init: the directory with a secured cluster's CA, certificates and settings, and the
+// step of each host's install.sh that puts those files in place.
+//
+// Called by cli through the table of tools.
+//
+// Never contacts a host, never starts a process, and never replaces a key that it could not read or that another CA has
+// signed. Each run makes all its checks before its first write.
+//
+// Start at command.go. layout.go turns the command line into hosts, and directory.go plans their files. On a host,
+// templates/install.sh runs install.go, whose disks.go decides whether an empty directory may be formatted.
+package setup

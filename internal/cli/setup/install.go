@@ -1,0 +1,269 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/security/certs"
+)
+
+const (
+	// systemDir is the directory that the templates name.
+	systemDir = "/etc/ottla"
+	// receiptFile has the receipt, and formattedFile exists once install.sh has formatted the host.
+	receiptFile   = "installed.json"
+	formattedFile = "formatted"
+)
+
+// receipt is what a host remembers of its last installation.
+type receipt struct {
+	// Settings is the SHA-256 of server.properties as it came from ottla init's directory.
+	Settings string `json:"settings"`
+	// Mounts has the mount point under which each data directory was.
+	Mounts map[string]string `json:"mounts"`
+}
+
+// installation is one run of install-files.
+type installation struct {
+	from, to, units      string
+	host, clusterID      string
+	isNewDisk, behindNAT bool
+
+	owner   owner // of the key and the data
+	fsys    env.FS
+	receipt receipt
+	plan    plan
+	out     io.Writer
+}
+
+// NewInstallFiles makes the command that only install.sh runs. A shell script cannot read certificates and settings,
+// and ottla starts no service.
+func NewInstallFiles(s *command.Streams) *cobra.Command {
+	in := &installation{out: s.Out}
+	var userName string
+	cmd := &cobra.Command{
+		Use: "install-files", Short: "Put a host's files from ottla init in place; a step of its install.sh", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if err := command.Require(cmd, "from", "to", "host", "cluster-id"); err != nil {
+				return err
+			}
+			if in.owner, err = lookUpOwner(userName); err != nil {
+				return err
+			}
+			return in.run()
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&in.from, "from", "", "the host's `directory` from ottla init")
+	f.StringVar(&in.to, "to", "", "the `directory` for the settings and the key")
+	f.StringVar(&userName, "owner", "", "the `user` that runs the node (default: the caller)")
+	f.StringVar(&in.units, "units", "", "the `directory` for systemd's units (default: none are written)")
+	f.StringVar(&in.host, "host", "", "the host's `name`")
+	f.StringVar(&in.clusterID, "cluster-id", "", "the cluster's `id`")
+	f.BoolVar(&in.isNewDisk, "new-disk", false, "the host's data is gone for good")
+	f.BoolVar(&in.behindNAT, "behind-nat", false, "this machine is that host, although it has no address of that name")
+	return cmd
+}
+
+func lookUpOwner(name string) (owner, error) {
+	if name == "" {
+		return caller, nil
+	}
+	u, err := user.Lookup(name)
+	if err != nil {
+		return caller, err
+	}
+	uid, uidErr := strconv.Atoi(u.Uid)
+	gid, gidErr := strconv.Atoi(u.Gid)
+	return owner{uid, gid}, errors.Join(uidErr, gidErr)
+}
+
+func (in *installation) run() error {
+	in.fsys = real.New(real.Options{}).FS()
+	in.to = filepath.Clean(in.to)
+	if !plainPath.MatchString(in.to) || in.to == filepath.Clean(in.from) {
+		return fmt.Errorf("--dir %q: name a directory of its own, with letters, digits and . _ - + @ in its path", in.to)
+	}
+	if err := in.readReceipt(); err != nil {
+		return err
+	}
+	if !exists(in.to) {
+		in.plan.add(func() error { return makeDirectory(in.to, owner{-1, in.owner.gid}) })
+	}
+	if err := in.planCertificates(); err != nil {
+		return err
+	}
+	cfg, err := in.planSettings()
+	if err != nil {
+		return err
+	}
+	if err := in.planDisks(cfg); err != nil {
+		return err
+	}
+	if err := in.planUnits(cfg); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(in.receipt, "", "  ")
+	if err != nil {
+		return err
+	}
+	in.install(receiptFile, append(text, '\n'), 0o644, caller)
+	return in.plan.apply()
+}
+
+func (in *installation) installed(name string) string { return filepath.Join(in.to, name) }
+
+func (in *installation) install(name string, data []byte, mode fs.FileMode, o owner) {
+	in.plan.add(func() error { return writeFile(in.installed(name), data, mode, o) })
+}
+
+// report prints a line once the steps before it are done.
+func (in *installation) report(format string, args ...any) {
+	in.plan.add(func() error {
+		_, err := fmt.Fprintf(in.out, format+"\n", args...)
+		return err
+	})
+}
+
+func (in *installation) readReceipt() error {
+	text, err := os.ReadFile(in.installed(receiptFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &in.receipt)
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w; move that file away, and run this command again", in.installed(receiptFile), err)
+	}
+	return nil
+}
+
+// planCertificates keeps an installed trust store, to which the user may have added authorities, and a newer key store.
+func (in *installation) planCertificates() error {
+	trusted, caErr := os.ReadFile(filepath.Join(in.from, caFile))
+	keyStore, err := os.ReadFile(filepath.Join(in.from, keyStoreFile))
+	if err = errors.Join(caErr, err); err != nil {
+		return err
+	}
+	next, err := certs.IssuedBy(keyStore, trusted)
+	if err != nil {
+		return fmt.Errorf("%s is unusable: %w; copy the host's directory again", filepath.Join(in.from, keyStoreFile), err)
+	}
+	current, err := readKeyStore(in.installed(keyStoreFile), trusted)
+	if err != nil {
+		return err
+	}
+	if current != nil && current.VerifyHostname(in.host) != nil {
+		return fmt.Errorf("these files are for %s, but this machine has the key of %s in %s; run them on %[1]s. Nothing was changed", in.host, namesOf(current), in.to)
+	}
+	if exists(in.installed(caFile)) {
+		old, err := os.ReadFile(in.installed(caFile))
+		if err == nil {
+			_, err = certs.IssuedBy(keyStore, old)
+		}
+		if err != nil {
+			return fmt.Errorf("%s lacks this cluster's CA, and is not replaced. Nothing was changed; if you no longer need that file, move it away", in.installed(caFile))
+		}
+	} else {
+		in.install(caFile, trusted, 0o644, caller)
+	}
+	switch {
+	case current != nil && current.NotAfter.After(next.NotAfter):
+		in.report("Kept the installed certificate, which is newer than this one and lasts until %s.", current.NotAfter.Format(time.DateOnly))
+	case time.Now().After(next.NotAfter):
+		return fmt.Errorf("the certificate of %s expired on %s; renew it with ottla init in the cluster's directory, and copy it again", in.host, next.NotAfter.Format(time.DateOnly))
+	case current == nil || !current.Equal(next):
+		in.install(keyStoreFile, keyStore, 0o600, in.owner)
+		in.report("Installed the certificate of %s, which lasts until %s.", in.host, next.NotAfter.Format(time.DateOnly))
+	}
+	return nil
+}
+
+// planSettings returns the settings with which the node will run. An edit counts on either side, but not on both.
+func (in *installation) planSettings() (*config.Node, error) {
+	source, path := filepath.Join(in.from, settingsFile), in.installed(settingsFile)
+	next, err := os.ReadFile(source)
+	if err != nil {
+		return nil, err
+	}
+	next = in.relocate(next)
+	current, err := os.ReadFile(path)
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isMissing {
+		return nil, err
+	}
+	last := in.receipt.Settings
+	in.receipt.Settings = digest(next)
+	switch {
+	case isMissing:
+	case bytes.Equal(current, next), digest(next) == last:
+		return config.Load(path, current)
+	case last == "":
+		if err := in.checkUnused(path, current); err != nil {
+			return nil, err
+		}
+	case digest(current) != last:
+		return nil, fmt.Errorf("both %s and %s have been edited since the last installation; make them equal, "+
+			"or move the installed one away to take the other. Nothing was changed", source, path)
+	}
+	if !isMissing {
+		in.install(settingsFile+time.Now().UTC().Format(".20060102T150405"), current, 0o600, caller)
+	}
+	in.install(settingsFile, next, 0o640, owner{-1, in.owner.gid})
+	if last == "" {
+		in.report("Installed %s.", path)
+	} else {
+		in.report("Replaced %s. If the node was running, restart it to apply the changes.", path)
+	}
+	return config.Load(source, next)
+}
+
+var defaultDataLine = regexp.MustCompile(`(?m)^log\.dirs=` + defaultDataDir + `(\r?)$`)
+
+// relocate moves the default paths into the directory of a user without root.
+func (in *installation) relocate(text []byte) []byte {
+	if in.to == systemDir {
+		return text
+	}
+	text = bytes.ReplaceAll(text, []byte("="+systemDir+"/"), []byte("="+in.to+"/"))
+	return defaultDataLine.ReplaceAll(text, []byte("log.dirs="+in.installed("data")+"$1"))
+}
+
+func digest(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
+
+// checkUnused fails if settings from before the first installation, such as the package's sample, belong to a node with data.
+func (in *installation) checkUnused(path string, text []byte) error {
+	cfg, err := config.Load(path, text)
+	if err != nil { // no node runs with them, and they stay in a copy
+		return nil
+	}
+	empty, err := format.Unformatted(in.fsys, cfg, in.clusterID)
+	if err != nil {
+		return fmt.Errorf("%s belongs to a node with other data: %w. Nothing was changed; stop that node, and move its file and its data away", path, err)
+	}
+	if !slices.Contains(empty, cfg.MetadataLogDir) {
+		return fmt.Errorf("%s belongs to a formatted node, and differs from %s; make them equal, or move the installed one away to take the other. Nothing was changed",
+			path, filepath.Join(in.from, settingsFile))
+	}
+	return nil
+}

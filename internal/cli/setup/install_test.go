@@ -1,0 +1,154 @@
+package setup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/format"
+)
+
+const loopbackHosts = "127.0.0.1 127.0.0.2 192.0.2.3"
+
+// machine is a host without root.
+type machine struct {
+	t           *testing.T
+	cluster, to string
+}
+
+func newMachine(t *testing.T, hosts string) *machine {
+	return &machine{t, newCluster(t, hosts), filepath.Join(t.TempDir(), "node")}
+}
+
+func (m *machine) clusterID() string {
+	d := &directory{path: m.cluster}
+	check(m.t, d.loadLayout())
+	return d.ClusterID
+}
+
+func (m *machine) try(host string, flags ...string) (string, error) {
+	return execute(NewInstallFiles, append(flags, "--from", filepath.Join(m.cluster, host), "--to", m.to, "--host", host, "--cluster-id="+m.clusterID())...)
+}
+
+// install takes the steps of install.sh before the start.
+func (m *machine) install(flags ...string) string {
+	m.t.Helper()
+	out, err := m.try("127.0.0.1", flags...)
+	check(m.t, err)
+	cfg, err := config.Load("", []byte(read(m.t, m.file(settingsFile))))
+	check(m.t, err)
+	world := real.New(real.Options{})
+	_, err = format.Format(world.FS(), world.Rand(), format.Options{Config: cfg, ClusterID: m.clusterID(), NoInitialControllers: true, IgnoreFormatted: true})
+	check(m.t, err)
+	write(m.t, m.file(formattedFile), "")
+	return out
+}
+
+func (m *machine) refuses(host, want string, flags ...string) {
+	m.t.Helper()
+	before := contents(m.t, filepath.Dir(m.to))
+	_, err := m.try(host, flags...)
+	wantError(m.t, err, want)
+	if got := changed(before, contents(m.t, filepath.Dir(m.to))); got != "" {
+		m.t.Errorf("the refusal has changed %s", got)
+	}
+}
+
+func (m *machine) file(name string) string { return filepath.Join(m.to, name) }
+
+func (m *machine) source(name string) string { return filepath.Join(m.cluster, "127.0.0.1", name) }
+
+func TestARepeatedInstallationChangesNothing(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	units := t.TempDir()
+	m.install("--units", units)
+	wantSettings(t, m.to, "", "log.dirs="+m.file("data"), "ssl.keystore.location="+m.file(keyStoreFile))
+	if dropIn := read(t, filepath.Join(units, "ottla.service.d/disks.conf")); !strings.HasSuffix(dropIn, "RequiresMountsFor="+m.file("data")+"\n") {
+		t.Errorf("the drop-in is %s", dropIn)
+	}
+	before := contents(t, m.to)
+	if out := m.install(); out != "" || changed(before, contents(t, m.to)) != "" {
+		t.Errorf("it has changed %q, and printed %q", changed(before, contents(t, m.to)), out)
+	}
+}
+
+func TestAnOldCopyLeavesTheNewerCertificate(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	m.install()
+	old := read(t, m.source(keyStoreFile))
+	_, err := writeDirectory(m.cluster, &request{}, time.Now().Add(time.Hour))
+	check(t, err)
+	renewed := read(t, m.source(keyStoreFile))
+	m.install()
+	write(t, m.source(keyStoreFile), old)
+	m.install()
+	if read(t, m.file(keyStoreFile)) != renewed {
+		t.Error("the renewed certificate is not installed")
+	}
+}
+
+func TestEditsCountOnEitherSide(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	edit := func(path, line string) { write(t, path, read(t, path)+line+"\n") }
+	m.install()
+	edit(m.source(settingsFile), "num.partitions=2")
+	if out := m.install(); !strings.Contains(out, "restart it") {
+		t.Errorf("no word of a restart: %s", out)
+	}
+	edit(m.file(settingsFile), "log.retention.hours=5")
+	m.install()
+	wantSettings(t, m.to, "", "num.partitions=2", "log.retention.hours=5")
+	edit(m.source(settingsFile), "num.partitions=3")
+	m.refuses("127.0.0.1", "have been edited")
+	check(t, os.Remove(m.file(settingsFile)))
+	m.install()
+	wantSettings(t, m.to, "", "num.partitions=3")
+}
+
+func TestFilesOfAnotherHostOrClusterAreRefused(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	m.refuses("192.0.2.3", "is not one of this machine")
+	m.install()
+	m.refuses("127.0.0.2", "this machine has the key of [127.0.0.1]")
+	other := &machine{t, newCluster(t, loopbackHosts), m.to}
+	other.refuses("127.0.0.1", "another CA")
+	for _, name := range []string{keyStoreFile, caFile, receiptFile} {
+		check(t, os.Remove(m.file(name)))
+	}
+	other.refuses("127.0.0.1", "wrong cluster id")
+	write(t, m.file(keyStoreFile), "garbage")
+	m.refuses("127.0.0.1", "node.pem is not replaced")
+
+	_, err := newMachine(t, loopbackHosts).try("192.0.2.3", "--behind-nat")
+	check(t, err)
+}
+
+func TestDataThatIsGoneNeedsConfirmation(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	m.install()
+	write(t, m.file("data/orders-0/00000000000000000000.log"), "records")
+	check(t, os.Remove(m.file("data/meta.properties")))
+	m.refuses("127.0.0.1", "holds data", "--new-disk")
+	check(t, os.RemoveAll(m.file("data")))
+	m.refuses("127.0.0.1", "--new-disk")
+	if exists(m.file("data")) {
+		t.Error("the refusal has created the data directory")
+	}
+	write(t, m.file("data/notes.txt"), "")
+	m.refuses("127.0.0.1", "other files", "--new-disk")
+	check(t, os.RemoveAll(m.file("data")))
+	m.install("--new-disk")
+}
+
+func TestASingleNodeIsFoundedOnce(t *testing.T) {
+	m := newMachine(t, "127.0.0.1")
+	m.install()
+	check(t, os.RemoveAll(m.file("data")))
+	m.refuses("127.0.0.1", "no cluster to join", "--new-disk")
+	check(t, os.Remove(m.file(formattedFile)))
+	m.install()
+}

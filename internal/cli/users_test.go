@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/ottlatest"
+)
+
+func TestAUserFromAddToRemove(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.TLS(), ottlatest.User("other", "secret"), ottlatest.Allow("other", "Read", ottlatest.OnTopic("shop.*")),
+		ottlatest.Topic("shop.orders", 1), ottlatest.Topic("shopping", 1))
+	r := ruledCluster{t, c, t.TempDir()}
+	text, err := os.ReadFile(c.ClientFile())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.write("admin.properties", string(text))
+	asAdmin := func(line, want string) {
+		t.Helper()
+		r.expect("ottla "+line+" --command-config admin.properties", want)
+	}
+
+	asAdmin("users add shop --file shop.properties", "Created user shop.")
+	r.expect("ottla topics --list --json --command-config shop.properties", "shop.orders")
+	if r.try("ottla topics --list --command-config shop.properties", "shopping") == nil {
+		t.Error("the user sees a topic outside its prefix")
+	}
+	r.expect("ottla topics --delete --topic shop.orders --command-config shop.properties", "TopicAuthorizationException")
+	r.expect("ottla users add sly --file sly.properties --command-config shop.properties", "ask an administrator")
+	asAdmin("users add shop --file shop.properties", "may have the only copy")
+	asAdmin("users add shop --file again.properties", "--new-password")
+	asAdmin("users add reports --prefix shop. --read-only --client librdkafka", "ssl.ca.location="+filepath.Dir(c.ClientFile()))
+	for line, want := range map[string]string{
+		"add *": "a name has", "add CN=admin": "a name has", "remove *": "a name has", "add ANONYMOUS": "a name has", "add a b": "one user",
+		"add a --prefix=": "--prefix", "add a --prefix shop*": "--prefix", "add a --prefix __": "--prefix", "add a --client go": "--client",
+		"add a --listener NONE": "--listener: SASL_SSL", "add a --new-password": "does not exist", "add shop --new-password --read-only": "--read-only",
+	} {
+		asAdmin("users "+line, want)
+	}
+
+	asAdmin("users add shop --new-password --file next.properties", "has a new password")
+	r.await("ottla topics --list --command-config shop.properties", "invalid credentials")
+	r.await("ottla topics --list --command-config next.properties", "shop.orders")
+	asAdmin("configs --alter --user shop --add-config SCRAM-SHA-256=[password=x]", "Completed")
+	asAdmin("configs --alter --user shop --add-config producer_byte_rate=1000000", "Completed")
+	asAdmin("configs --alter --user shop --client c --add-config consumer_byte_rate=1000000", "Completed")
+	r.await("ottla configs --describe --user shop --client c --command-config admin.properties", "consumer_byte_rate")
+	asAdmin("users remove shop", "Removed user shop: 2 credentials, 10 ACLs, 2 quotas.")
+	r.await("ottla users remove shop --command-config admin.properties", "has no password, ACL or quota")
+	asAdmin("acls --list", "User:other")
+
+	files, _ := filepath.Glob(filepath.Join(r.dir, "*")) // the pattern is valid
+	if got := strings.ReplaceAll(strings.Join(files, " "), r.dir+"/", ""); got != "admin.properties next.properties shop.properties" {
+		t.Errorf("a refused command has left or removed a file: %s", got)
+	}
+}
