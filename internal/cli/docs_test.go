@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,9 +31,8 @@ func readDoc(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Setenv(fmt.Sprint("KAFKA", id), addresses[fmt.Sprintf("kafka-%d:9092", id)])
 		ts.Check(os.WriteFile(ts.MkAbs(fmt.Sprintf("%d.properties", id)), []byte(properties(blocks["properties"][0], id, addresses)), 0o644))
 	}
-	founders, _, _ := strings.Cut(blocks["sh"][0], "ottla server")
-	assignments, format, _ := strings.Cut(founders, "ottla storage")
-	script := fmt.Sprintf("%s\ncase $1 in [123]) ottla storage %s;; *) %s;; esac\n", assignments, format, blocks["sh"][1])
+	start := slices.IndexFunc(blocks["sh"], func(block string) bool { return strings.Contains(block, "ottla storage format") })
+	script, _, _ := strings.Cut(blocks["sh"][start], "ottla server")
 	script = strings.ReplaceAll(script, "server.properties", "$1.properties")
 	ts.Check(os.WriteFile(ts.MkAbs("format"), []byte(replace(script, addresses)), 0o644))
 }

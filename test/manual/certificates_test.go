@@ -9,12 +9,12 @@ import (
 )
 
 // TestCertificateRecipe secures the three nodes of the manual with the files that the OpenSSL
-// commands of guide/security.md create.
+// commands of guide/own-files.md create.
 func TestCertificateRecipe(t *testing.T) {
 	t.Parallel()
 	w := &walkthrough{site: newSite(t, 3), blocks: map[blockID]string{}, used: map[blockID]bool{}}
 	w.secured = true
-	for _, page := range []string{"guide/three-nodes.md", "guide/operations.md", "guide/security.md"} {
+	for _, page := range []string{"guide/own-files.md", "guide/operations.md"} {
 		w.read(page)
 	}
 	// The nodes advertise an IP address, for which the page says to write IP: instead of DNS:.
@@ -25,5 +25,5 @@ func TestCertificateRecipe(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	w.setUp()
-	w.await(1, w.block(securing, 4), "^orders\n$")
+	w.checkLogin()
 }

@@ -42,8 +42,7 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 	}
 	for id := 1; id <= 3; id++ {
 		w.stopSafely(id)
-		directory := regexp.MustCompile(`directory\.id=(\S+)`).FindStringSubmatch(w.file(id, "data/meta.properties"))[1]
-		voter := fmt.Sprintf("--controller-id %d --controller-directory-id %s", id, directory)
+		voter := fmt.Sprintf("--controller-id %d --controller-directory-id %s", id, w.directoryID(id))
 		w.run(4, regexp.MustCompile(`--controller-id 3 \S+ \S+`).ReplaceAllLiteralString(w.block("Remove a controller", 0), voter))
 		w.configure(id, controllerParts.ReplaceAllString(w.file(id, "server.properties"), ""))
 		w.run(id, w.block("Restart a node", 1))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 const (
 	docs     = "../../docs/"
 	securing = "Secure the listeners"
+	byHand   = "Manage the voters by hand"
 	ready    = "ottla ready server.properties --wait 80s"
 	machines = 7
 )
@@ -33,10 +35,12 @@ type walkthrough struct {
 	*site
 	blocks map[blockID]string
 	used   map[blockID]bool
+	// manual makes the controllers voters as the reference says, without controller.quorum.auto.join.enable.
+	manual bool
 }
 
 // TestHowToPages takes one cluster through every code block of the how-to pages. A record that is
-// written at the start must survive each procedure.
+// written at the start must survive each procedure. The plaintext cluster manages its voters by hand.
 func TestHowToPages(t *testing.T) {
 	thorough.Only(t)
 	t.Parallel()
@@ -48,13 +52,14 @@ func walk(t *testing.T, secured bool) {
 	t.Helper()
 	t.Parallel()
 	w := newWalkthrough(t, secured)
+	w.manual = !secured
 	for _, procedure := range []func(){w.setUp, w.restart, w.finishMigration, w.replaceNode, w.addBroker, w.recoverQuorum, w.removeBroker} {
 		procedure()
 		w.await(1, w.block("Check replication", 0), `^$`)
 		w.await(1, "ottla metadata-quorum --bootstrap-server kafka-1:9092 describe --status", `CurrentVoters:(.*"id"){3}`)
 		w.await(1, "ottla console-consumer --bootstrap-server kafka-1:9092 --topic orders --partition 0 --offset 0 --max-messages 1", "first-order")
 		if secured {
-			w.await(1, w.block(securing, 4), "^orders\n$")
+			w.checkLogin()
 		}
 	}
 	w.run(1, w.block("Find the cause", 0))
@@ -68,7 +73,11 @@ func walk(t *testing.T, secured bool) {
 	w.readSavedRecords()
 	for id := range w.blocks {
 		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == movingLog || id.heading == "Create certificates" || id.heading == "Protect topics"
-		if !w.used[id] && !hasOwnTest && (secured || id.heading != securing) {
+		otherWalk := []string{securing, "Replace a broker or a disk"}
+		if secured {
+			otherWalk = []string{byHand, "Remove a controller"}
+		}
+		if !w.used[id] && !hasOwnTest && !slices.Contains(otherWalk, id.heading) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
@@ -92,7 +101,7 @@ func newWalkthrough(t *testing.T, secured bool) *walkthrough {
 		w.issueCertificates()
 	}
 	for _, page := range []string{
-		"guide/three-nodes.md", "guide/security.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migrate-in-place.md", "guide/upgrade.md",
+		"guide/own-files.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migrate-in-place.md", "guide/upgrade.md",
 		"rare-operations.md", "migration.md", "runbooks.md",
 	} {
 		w.read(page)
@@ -123,7 +132,11 @@ func (w *walkthrough) block(heading string, index int) string {
 // properties is the documented file for machine id, with a shorter session to save time.
 func (w *walkthrough) properties(id int) string {
 	own := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", id), "://kafka-1", fmt.Sprint("://kafka-", id))
-	return own.Replace(w.block("Configure", 0)) + "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
+	text := own.Replace(w.block("Configure", 0))
+	if w.manual {
+		text = strings.Replace(text, "controller.quorum.auto.join.enable=true\n", "", 1)
+	}
+	return text + "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
 }
 
 func (w *walkthrough) issueCertificates() {
@@ -150,18 +163,38 @@ func (w *walkthrough) install(id int, properties string) {
 }
 
 func (w *walkthrough) setUp() {
+	start := w.block("Format and start", 0)
+	if w.manual {
+		start = regexp.MustCompile(`ottla storage.*\n`).ReplaceAllLiteralString(start, w.block(byHand, 0))
+	}
 	for id := 1; id <= 3; id++ {
 		w.install(id, w.properties(id))
-		w.run(id, w.block("Format and start", 0))
+		w.run(id, start)
 	}
 	for id := 1; id <= 3; id++ {
 		w.run(id, ready)
 	}
+	w.awaitVoters(1, 2, 3)
 	w.run(1, w.block("Check the cluster", 0))
-	if w.secured {
-		w.run(1, w.block(securing, 2))
-		check(w.t, os.WriteFile(w.path(1, "shop.properties"), []byte(w.localize(1, w.block(securing, 3))), 0o600))
+	if w.secured { // with this version's tool, also on the nodes of an earlier one
+		w.run(1, "(exec -a ottla "+w.current+" users add shop --prefix orders --file shop.properties --bootstrap-server kafka-1:9092)")
 	}
+}
+
+// awaitVoters waits until the directories of these machines are voters.
+func (w *walkthrough) awaitVoters(ids ...int) {
+	for _, id := range ids {
+		w.await(1, "ottla metadata-quorum --bootstrap-server kafka-1:9092 describe --status", "CurrentVoters:.*"+w.directoryID(id))
+	}
+}
+
+func (w *walkthrough) directoryID(id int) string {
+	return regexp.MustCompile(`directory\.id=(\S+)`).FindStringSubmatch(w.file(id, "data/meta.properties"))[1]
+}
+
+// checkLogin lists the topics as the application.
+func (w *walkthrough) checkLogin() {
+	w.await(1, "ottla topics --bootstrap-server kafka-1:9094 --command-config shop.properties --list", "^orders\n$")
 }
 
 func (w *walkthrough) restart() {
@@ -189,13 +222,19 @@ func (w *walkthrough) finishMigration() {
 
 func (w *walkthrough) replaceNode() {
 	w.lose(3)
-	w.run(1, w.block("Remove a controller", 0))
+	if w.manual {
+		w.run(1, w.block("Remove a controller", 0))
+	}
 	w.rebuild(3)
 }
 
 func (w *walkthrough) rebuild(id int) {
-	w.run(id, w.block("Replace a broker or a disk", 0))
-	w.run(id, w.block("Add a controller", 0))
+	if w.manual {
+		w.run(id, w.block(byHand, 1))
+	} else {
+		w.run(id, w.block("Replace a broker or a disk", 0))
+	}
+	w.awaitVoters(id)
 }
 
 // controllerParts matches what the file of a broker lacks, compared with that of a combined node.
@@ -203,8 +242,7 @@ var controllerParts = regexp.MustCompile(`,CONTROLLER://[^,\n]*|,controller`)
 
 func (w *walkthrough) startBroker() {
 	w.install(4, controllerParts.ReplaceAllString(w.properties(4), ""))
-	w.run(4, w.block("Add a broker", 0))
-	w.start(4)
+	w.run(4, w.block("Format and start", 0))
 	w.run(4, ready)
 }
 

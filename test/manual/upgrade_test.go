@@ -19,11 +19,12 @@ func TestUpgradePage(t *testing.T) {
 		t.Skip("set OTTLA_EARLIER to the binary of an earlier release, as .ci/release upgrade does")
 	}
 	w := newWalkthrough(t, true)
+	w.manual = true // the earlier release may lack --found-or-join
 	for id := 1; id <= 3; id++ {
 		w.installBinary(id, earlier)
 	}
 	w.setUp()
-	w.await(1, w.block(securing, 4), "^orders\n$")
+	w.checkLogin()
 	stopWriting := w.keepWriting()
 	for _, binary := range []string{w.current, earlier} {
 		for id := 1; id <= 3; id++ {
@@ -32,7 +33,7 @@ func TestUpgradePage(t *testing.T) {
 		}
 	}
 	want := "first-order\n" + stopWriting()
-	read := w.application("console-consumer", "--from-beginning", "--group", "shop", "--timeout-ms", "10000")
+	read := w.application("console-consumer", "--from-beginning", "--group", "orders-app", "--timeout-ms", "10000")
 	if got, err := read.Output(); string(got) != want {
 		t.Errorf("read %d records, which are not the %d that were written (%v)", strings.Count(string(got), "\n"), strings.Count(want, "\n"), err)
 	}
