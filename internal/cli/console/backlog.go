@@ -46,13 +46,25 @@ func (b *backlog) fill(ctx context.Context, reader *lineReader) error {
 			return err
 		}
 		b.bytes.Add(recordBytes(r))
-		select {
-		case b.records <- r:
-		case <-ctx.Done():
+		if !b.put(ctx, r) {
 			return errInputLeft
 		}
 	}
 	return reader.interrupted()
+}
+
+// put reports false if ctx ends while the backlog is full.
+func (b *backlog) put(ctx context.Context, r *kgo.Record) bool {
+	if len(b.records) < cap(b.records) { // a select costs several times as much
+		b.records <- r
+		return true
+	}
+	select {
+	case b.records <- r:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // release frees the space of records that the sender has taken.

@@ -164,6 +164,9 @@ func (j *jsonReader) readString(value *[]byte) error {
 		return err
 	case text.Kind() != '"':
 		return errNoBytes
+	case bytes.IndexByte(text, '\\') < 0: // the decoder has checked it, and nothing is escaped
+		*value = append([]byte{}, text[1:len(text)-1]...)
+		return nil
 	}
 	*value, err = jsontext.AppendUnquote(make([]byte, 0, len(text)), text)
 	return err

@@ -36,6 +36,11 @@ func awkwardBytes(random *rand.Rand) []byte {
 }
 
 func TestAnyRecordSurvivesItsJSONLine(t *testing.T) {
+	checkRoundTrip(t, func(lines string) string { return lines })
+}
+
+// checkRoundTrip writes awkward records as lines, and reads them back after a filter.
+func checkRoundTrip(t *testing.T, filter func(lines string) string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var records []*kgo.Record
 	var out bytes.Buffer
@@ -51,7 +56,7 @@ func TestAnyRecordSurvivesItsJSONLine(t *testing.T) {
 		}
 		records = append(records, r)
 	}
-	reader := jsonLines(t, out.String())
+	reader := jsonLines(t, filter(out.String()))
 	for _, want := range records {
 		got, err := reader.next()
 		if err != nil {

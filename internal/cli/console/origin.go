@@ -23,7 +23,12 @@ type origin struct {
 // newRecord returns an empty record that is read now.
 func newRecord(topic string) *kgo.Record {
 	now := time.Now()
-	return &kgo.Record{Topic: topic, Timestamp: now, Context: &origin{readAt: now, partition: anyPartition}}
+	both := &struct { // in one allocation
+		record kgo.Record
+		origin origin
+	}{origin: origin{readAt: now, partition: anyPartition}}
+	both.record = kgo.Record{Topic: topic, Timestamp: now, Context: &both.origin}
+	return &both.record
 }
 
 func originOf(r *kgo.Record) *origin { return r.Context.(*origin) }

@@ -313,7 +313,13 @@ func (s *sender) fillChunk(ctx context.Context, chunk []*kgo.Record, records <-c
 	linger := time.NewTimer(max(s.settings.Millis("linger.ms"), time.Millisecond))
 	defer linger.Stop()
 	hasFullBatch := false
-	for bytes := recordBytes(chunk...); bytes < limit && len(chunk) < maxChunkRecords; {
+	bytes := recordBytes(chunk...)
+	hasRoom := func() bool { return bytes < limit && len(chunk) < maxChunkRecords }
+	add := func(r *kgo.Record) {
+		chunk = append(chunk, r)
+		bytes += recordBytes(r) + 1 // empty lines count too
+	}
+	for hasRoom() {
 		if bytes >= s.batchBytes && !hasFullBatch {
 			hasFullBatch = true
 			linger.Reset(fullBatchLinger)
@@ -323,8 +329,10 @@ func (s *sender) fillChunk(ctx context.Context, chunk []*kgo.Record, records <-c
 			if !ok {
 				return chunk
 			}
-			chunk = append(chunk, r)
-			bytes += recordBytes(r) + 1 // empty lines count too
+			add(r)
+			for waiting := len(records); waiting > 0 && hasRoom(); waiting-- { // without a select for each
+				add(<-records)
+			}
 		case <-linger.C:
 			return chunk
 		case <-ctx.Done():
