@@ -210,10 +210,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 		p.reject(e, diskError(err))
 		return
 	}
-	p.m.Traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
-	p.m.Traffic.BytesIn.Add(int64(len(e.Records)))
-	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
-	p.traffic.BytesIn.Add(int64(len(e.Records)))
+	p.countAppend(info.LastOffset-info.BaseOffset+1, int64(len(e.Records)))
 	e.Size = len(e.Records)
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.current.StartOffset(), p.state.LeaderEpoch
 	p.onAppend(a.Acks == AcksAll)

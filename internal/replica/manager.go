@@ -152,6 +152,7 @@ type Manager struct {
 	purgatory purgatory.Purgatory
 	Sessions  *Sessions
 	Traffic   Traffic
+	busy      busyTopics
 	peers     Peers
 	throttles throttles
 

@@ -135,10 +135,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, end, restartAt int64, batc
 		if err := log.AppendMirrored(batches); err != nil {
 			return err
 		}
-		p.m.Traffic.MessagesIn.Add(records)
-		p.m.Traffic.BytesIn.Add(int64(len(batches)))
-		p.traffic.MessagesIn.Add(records)
-		p.traffic.BytesIn.Add(int64(len(batches)))
+		p.countAppend(records, int64(len(batches)))
 		p.advanceHighWatermark()
 		return nil
 	})

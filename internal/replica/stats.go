@@ -11,6 +11,7 @@ import (
 // Traffic holds the broker's counters since its start. Any goroutine may read them.
 type Traffic struct {
 	MessagesIn, BytesIn, BytesOut              striped.Counter // client traffic; bytes are those of the batches as stored
+	MessagesOut                                striped.Counter // the offsets that consumers are sent
 	ReplicationBytesIn, ReplicationBytesOut    striped.Counter
 	ISRShrinks, ISRExpands, FailedISRUpdates   atomic.Int64
 	FailedProduceRequests, FailedFetchRequests atomic.Int64 // once for each failed partition; routine errors do not count
@@ -65,30 +66,30 @@ var routineFetchErrors = []int16{
 
 // countTraffic adds the fetch's results to the traffic counters.
 func (f *Fetch) countTraffic() {
-	bytes := int64(0)
+	replicated := int64(0)
 	for i := range f.Results {
-		size, failed := int64(f.Results[i].Records.Len), !slices.Contains(routineFetchErrors, f.Results[i].Err)
-		bytes += size
+		records, failed := &f.Results[i].Records, !slices.Contains(routineFetchErrors, f.Results[i].Err)
+		replicated += int64(records.Len)
 		if failed {
 			f.m.Traffic.FailedFetchRequests.Add(1)
 		}
-		if i < len(f.Parts) && f.Parts[i].partition != nil {
-			f.Parts[i].partition.traffic.countFetch(size, f.isFollower(), failed)
+		if i >= len(f.Parts) || f.Parts[i].partition == nil {
+			continue
+		}
+		p := f.Parts[i].partition
+		p.traffic.countFetch(failed)
+		if records.Len > 0 && !f.isFollower() {
+			p.CountRead(max(records.Next-f.Parts[i].Offset, 0), int64(records.Len))
 		}
 	}
 	if f.isFollower() {
-		f.m.Traffic.ReplicationBytesOut.Add(bytes)
-	} else {
-		f.m.Traffic.BytesOut.Add(bytes)
+		f.m.Traffic.ReplicationBytesOut.Add(replicated)
 	}
 }
 
-func (t *PartitionTraffic) countFetch(size int64, follower, failed bool) {
+func (t *PartitionTraffic) countFetch(failed bool) {
 	t.FetchRequests.Add(1)
 	if failed {
 		t.FailedFetchRequests.Add(1)
-	}
-	if size > 0 && !follower {
-		t.BytesOut.Add(size)
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // PartitionTraffic counts the client traffic of one partition. A request counts once for each of its
 // partitions, as in Kafka. Any goroutine may read it.
 type PartitionTraffic struct {
-	MessagesIn, BytesIn, BytesOut              atomic.Int64
+	MessagesIn, BytesIn, MessagesOut, BytesOut atomic.Int64
 	ProduceRequests, FetchRequests             atomic.Int64
 	FailedProduceRequests, FailedFetchRequests atomic.Int64
 
@@ -25,6 +27,10 @@ type PartitionTraffic struct {
 type TopicTraffic struct {
 	mu         sync.Mutex
 	partitions map[int32]*PartitionTraffic
+	taken      TopicCounts // the sums at the last TakeBusyTopics
+
+	isBusy atomic.Bool // it is in busyTopics
+	id     uuid.UUID   // set before it is put there
 }
 
 // Sum adds up one counter of all partitions.

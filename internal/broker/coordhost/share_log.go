@@ -57,6 +57,8 @@ func (l *shareLog) Ends() (epochStart, end int64) {
 	return max(epochStart, l.StartOffset()), end
 }
 
+func (l *shareLog) CountRead(records, bytes int64) { l.partition.CountRead(records, bytes) }
+
 func (l *shareLog) IsRemote(offset int64) bool {
 	log := l.partition.Log()
 	return log != nil && log.IsRemote(offset)

@@ -88,12 +88,20 @@ func (f *fetch) try() {
 		} else if len(ranges) > 0 {
 			r := f.result(p.key)
 			r.Records, r.AcquiredRecords = records, ranges
+			p.log.CountRead(offsetsIn(ranges), int64(len(records)))
 		}
 		news = news || err != nil || len(ranges) > 0
 	}
 	if news {
 		f.finish()
 	}
+}
+
+func offsetsIn(ranges []acquiredRange) (count int64) {
+	for _, r := range ranges {
+		count += r.LastOffset - r.FirstOffset + 1
+	}
+	return count
 }
 
 // reopenStale spares the client a round trip for share-partitions that only have to be read again.

@@ -57,6 +57,8 @@ type Log interface {
 	// ReadableBytes is how much Read would return.
 	ReadableBytes(offset int64, maxBytes int, committed bool) int
 	OnHighWatermark(fn func(int64)) (remove func())
+	// CountRead adds what a member has acquired to the broker's traffic.
+	CountRead(records, bytes int64)
 }
 
 // AbortedTxn is an aborted transaction in a log.

@@ -44,6 +44,7 @@ type stuckLog struct {
 func (stuckLog) LeaderEpoch() int32                 { return 0 }
 func (stuckLog) Leads() bool                        { return true }
 func (stuckLog) Ends() (epochStart, end int64)      { return 0, 1 << 40 }
+func (stuckLog) CountRead(int64, int64)             {}
 func (stuckLog) Prefetch(int64, int) bool           { return true }
 func (stuckLog) StartOffset() int64                 { return 0 }
 func (stuckLog) OnHighWatermark(func(int64)) func() { return func() {} }

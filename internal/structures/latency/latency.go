@@ -28,8 +28,9 @@ type Histogram struct {
 	current atomic.Uint32           // the window that is counted in
 	base    tally
 
-	mu     sync.Mutex // of those who look
-	turned time.Duration
+	mu      sync.Mutex // of those who look
+	turned  time.Duration
+	dropped Totals // what the turns have taken out of the windows
 	// sumMicros is what Summarize has taken out of the tallies. Requests wait concurrently, so their
 	// total outgrows an integer within the uptime of a node.
 	sumMicros float64
@@ -130,7 +131,7 @@ func (h *Histogram) addTo(now time.Duration, s *Summary, counts *[buckets]int64)
 		older := 1 - h.current.Load()
 		for _, t := range tallies {
 			for i := range t.windows[older] {
-				t.windows[older][i].Store(0)
+				h.dropped[i] += t.windows[older][i].Swap(0)
 			}
 		}
 		h.current.Store(older)
