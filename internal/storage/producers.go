@@ -3,6 +3,7 @@ package storage
 import (
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/storage/producer"
 )
@@ -52,6 +53,17 @@ func (l *Log) LatestProducers(count int) []Producer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.state.Latest(count)
+}
+
+// ProducerIdleFor returns how long ago a producer's last record has arrived, at least. It returns 0 if that is unknown.
+func (l *Log) ProducerIdleFor(id int64) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.producers.state.Entries[id]
+	if e == nil || e.LastOffset() < 0 {
+		return 0
+	}
+	return l.arrivals.agesAt(e.LastOffset(), l.currentMark(), l.env.Now().UnixMilli()).Stored
 }
 
 // ExpireProducers drops the producers that have been idle for producer.id.expiration.ms.

@@ -32,6 +32,7 @@ type anyGroup interface {
 	stateName() string
 	isEmpty() bool
 	subscribedTo(topic string) bool
+	subscriptions() []string // in no order, and possibly repeated
 	memberCount() int
 	owners() ownerFinder
 	lastChangeMs() int64 // when the group's members or its state last changed
@@ -54,6 +55,7 @@ type protocolGroup interface {
 	StateName() string
 	IsEmpty() bool
 	SubscribedTo(topic string) bool
+	Subscriptions() []string
 	MemberCount() int
 	ValidateCommit(membership.Commit) error
 	ValidateFetch(memberID *string, epoch int32) error

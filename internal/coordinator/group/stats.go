@@ -8,6 +8,7 @@ type Summary struct {
 	Offsets         int // partitions with a committed offset
 	LastCommitMs    int64
 	HasMembers      bool
+	Members         int
 }
 
 // Summaries lists the groups of all partitions that this coordinator has loaded, in no particular
@@ -16,7 +17,7 @@ func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, len(sh.groups))
 		for id, g := range sh.groups {
-			summary := Summary{ID: id, Type: g.groupType().String(), State: g.stateName(), HasMembers: !g.isEmpty()}
+			summary := Summary{ID: id, Type: g.groupType().String(), State: g.stateName(), HasMembers: !g.isEmpty(), Members: g.memberCount()}
 			if offsets := sh.offsets.committed[id]; offsets != nil {
 				summary.Offsets = offsets.count()
 				summary.LastCommitMs = offsets.lastCommitMs

@@ -9,9 +9,12 @@ import (
 
 // Summary is a transactional id in a listing.
 type Summary struct {
-	ID, State  string
-	ProducerID int64
-	StartMs    int64 // of the current or the last transaction
+	ID, State      string
+	ProducerID     int64
+	StartMs        int64 // of the current or the last transaction
+	ProducerEpoch  int16
+	TimeoutMs      int32
+	PartitionCount int
 }
 
 // Open reports whether a transaction has begun and is not complete.
@@ -22,7 +25,7 @@ func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, sh.transactions.count())
 		for id, t := range sh.transactions.all() {
-			list = append(list, Summary{id, t.status.String(), t.producer.ID, t.startMs})
+			list = append(list, Summary{id, t.status.String(), t.producer.ID, t.startMs, t.producer.Epoch, t.timeoutMs, len(t.partitions)})
 		}
 		return list
 	}, done)

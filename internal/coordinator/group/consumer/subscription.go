@@ -104,6 +104,17 @@ func (g *Group) SubscribedTo(topic string) bool {
 	return g.topics[topic] > 0
 }
 
+// Subscriptions returns the topics that the members subscribe to, by name or by a pattern that is resolved.
+func (g *Group) Subscriptions() []string {
+	topics := slices.Collect(maps.Keys(g.topics))
+	for expr := range g.regexes {
+		if r := g.resolved[expr]; r != nil {
+			topics = append(topics, r.Topics...)
+		}
+	}
+	return topics
+}
+
 func contains(sorted []string, name string) bool {
 	_, ok := slices.BinarySearch(sorted, name)
 	return ok

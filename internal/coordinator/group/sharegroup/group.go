@@ -166,6 +166,9 @@ func (g *Group) Remove(members ...*member) error {
 // SubscribedTo reports whether a member reads the topic.
 func (g *Group) SubscribedTo(topic string) bool { return g.topics[topic] > 0 }
 
+// Subscriptions returns the topics that the members subscribe to.
+func (g *Group) Subscriptions() []string { return slices.Collect(maps.Keys(g.topics)) }
+
 // ValidateCommit refuses: a share group has no committed offsets.
 func (g *Group) ValidateCommit(membership.Commit) error { return kerr.GroupIdNotFound }
 

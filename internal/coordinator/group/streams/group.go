@@ -105,6 +105,16 @@ func (g *Group) OwnerOf(topic string, partition int32) condition.Owner {
 	return condition.Owner{}
 }
 
+// Subscriptions returns the topics that the topology reads.
+func (g *Group) Subscriptions() (topics []string) {
+	if g.topology != nil {
+		for _, s := range g.topology.Subtopologies {
+			topics = append(topics, inputs(s)...)
+		}
+	}
+	return topics
+}
+
 // ValidateCommit checks the sender of an offset commit.
 func (g *Group) ValidateCommit(c membership.Commit) error {
 	return g.ValidateCommitOf(c, func(t membership.Topic) string { id, _ := g.readerOf(t.Name); return id })
