@@ -166,6 +166,8 @@ server, format < node;
 node, env/sim < sim;
 node < observe/inspect < observe/monitor;
 storage < observe/search < observe/inspect;
+NONE < observe/amount < observe/order, observe/samples < observe/inspect;
+uuid < observe/samples;
 backup < observe/monitor;
 observe/explain, logging/plural, topicpolicy < observe/diagnosis < observe/survey;
 observe/inspect, observe/survey < observe/console;

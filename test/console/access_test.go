@@ -129,8 +129,9 @@ func TestACLsOverTLS(t *testing.T) {
 	dev.await("/group?id=billing", "orders-0")
 	dev.await("/groups", "billing", "1 group<")
 	for _, path := range []string{"/topics", "/groups", "/group?id=billing", "/transactions", "/topics/orders"} {
-		dev.lacks(path, "payroll", "Configuration", "Producers")
+		dev.lacks(path, "payroll", "Configuration", `id="producers"`)
 	}
+	dev.await("/transactions", "orders-0", "hidden without Read")
 	for _, path := range []string{
 		"/overview.json", "/quorum", "/problems", "/metadata-log", "/brokers", "/brokers/1", "/balance", "/mirrors", "/lab", "/group?id=payroll",
 		"/topics/payroll", "/topics/payroll/0.json", "/topics/none", "/topics/orders/0/records",

@@ -33,6 +33,7 @@ func TestBalancePage(t *testing.T) {
 	}
 	setDefault("ottla.balancer.enable=true")
 	v.await("/balance", "has 1 move running", "kB of 1.0 MB", "the balancer, to even out")
+	v.await("/balance.json", `"Throttle":1024`)
 	monitor := visitor{t: t, url: "http://" + c.Nodes[2].HTTP(), transport: v.transport, header: v.header}
 	monitor.await("/metrics", `ottla_balancer_moves{state="running"} 1`)
 	setDefault("ottla.balancer.bytes.per.second=100000000")
@@ -43,7 +44,11 @@ func TestBalancePage(t *testing.T) {
 	const move = `{"topic": "orders", "partition": %d, "replicas": [1]}`
 	shop.Check(t, os.WriteFile(plan, fmt.Appendf(nil, `{"partitions": [`+move+`,`+move+`]}`, 0, 1), 0o600))
 	tool(t, c, "reassign-partitions", "--execute", "--reassignment-json-file", plan, "--throttle", "1")
-	v.await("/balance", "while an operator is moving replicas", "<td>an operator</td>")
+	v.await("/balance", "while an operator is moving replicas", "<td>an operator</td>", "1 B/s</td>")
+	setDefault("ottla.balancer.enable=false")
+	v.await("/balance", "An operator is moving")
+	v.lacks("/balance", "ottla rebalance")
+	setDefault("ottla.balancer.enable=true")
 	setDefault("ottla.balancer.interval.ms=200")
 	tool(t, c, "reassign-partitions", "--execute", "--additional", "--reassignment-json-file", plan, "--throttle", "100000000")
 	v.await("/balance", "emptied", "has nothing to move")

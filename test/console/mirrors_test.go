@@ -97,7 +97,7 @@ func TestMirrorsPage(t *testing.T) {
 	ops.expect(http.StatusForbidden, "/mirrors/plan?mirror=old", nil)
 
 	run("mirror", "failover", "--mirror", "old", "--topic", "orders")
-	admin.await("/mirrors.json", `"Topic":"orders","Cause":"","State":"promoted","Partitions":1,"Lag":-1,"LagTime":-1}]`)
+	admin.await("/mirrors.json", `"Topic":"orders","Cause":"","State":"promoted","Partitions":1,"Lag":null,"LagTime":null}]`)
 }
 
 // TestMirrorSecrets looks for the source's password wherever a person can read what the cluster stores or logs.

@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestPages(t *testing.T) {
@@ -42,7 +44,7 @@ func TestPages(t *testing.T) {
 		"/topics/reviews/0/records": {escaped, "00 ff 00 ff", "binary, truncated, 1,000 bytes", "€…", ">truncated, 900,000 bytes"},
 		"/groups":                   {escaped, "billing", "3 groups"},
 		"/groups.json?q=audit":      {`"Lag":3`},
-		"/group.json?id=audit":      {`"Offset":2,"End":5,"Lag":3`, `"Waiting":[1`},
+		"/group.json?id=audit":      {`"Offset":2,"LogStart":0,"End":5,"Lag":3,"Waited":{"AtLeast":`},
 		"/transactions?open=on":     {"checkout", "Ongoing", "payments: 0", "payments-0"},
 		"/lab":                      {"Broker 3", "freeze"},
 		"/group?id=" + url.QueryEscape(shop.Markup):           {escaped, "reviews: 0", "--group GROUP"},
@@ -53,6 +55,14 @@ func TestPages(t *testing.T) {
 			t.Errorf("%s has markup of a client, or is too large with %d bytes", path, len(body))
 		}
 	}
+	tool(t, c, "configs", "--alter", "--broker-defaults", "--add-config", "ottla.topic.protected.regex=pay.*")
+	v.await("/topics/payments", "<b>protected <small>by <code><bdi>pay.*")
+	v.await("/topics/orders", "not protected", ">billing<")
+	// A time names its whole minute, in which the controller's first record lies.
+	first := data[struct{ Committed []struct{ Time int64 } }](v, "/metadata-log.json?to=0").Committed[0]
+	minute := url.QueryEscape(time.UnixMilli(first.Time).UTC().Format("2006-01-02 15:04"))
+	v.await("/metadata-log?type=LeaderChange&from="+minute+"&to="+minute, "controller 1 leads epoch 1")
+	v.refuses(http.StatusBadRequest, "/metadata-log?broker=-2", `name="broker" value="-2"`)
 	for _, path := range []string{"/nothing", "/brokers/9", "/brokers/x", "/topics/none", "/topics/orders/3", "/topics/orders/-1", "/group?id=none"} {
 		v.expect(http.StatusNotFound, path, nil)
 	}
@@ -60,8 +70,24 @@ func TestPages(t *testing.T) {
 		v.expect(http.StatusBadRequest, path, nil)
 	}
 	for _, path := range []string{"/topics?", "/topics/orders?", "/quorum?", "/group?id=audit&"} {
-		v.expect(http.StatusOK, path+"skip=99999999999", nil)
+		v.expect(http.StatusOK, path+"page=999999", nil)
 	}
+}
+
+func TestEachColumnSorts(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 3})
+	v := openConsole(t, c, "127.0.0.1:0")
+	shop.Run(t, c.BootstrapServers())
+	v.await("/group?id=billing", "orders: 0 1 2")
+	for name, path := range shop.Pages {
+		if name != "records" { // a log has one order
+			v.followHeadings(path)
+		}
+	}
+	v.followHeadings("/topics/payments")
+	v.followHeadings("/topics/payments/0/records/0")
 }
 
 func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
@@ -93,8 +119,8 @@ func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
 	go sharing.PollFetches(t.Context())
 	v.await("/group?id=workers", "worker-1", "ottla share-groups")
 	shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
-	v.await("/topics/orders/0/records/0.json?from=workers", `{"Group":"workers","Offset":`)
-	v.lacks("/topics/orders/0/records/0.json?from=workers", `"Error"`)
+	v.await("/topics/orders/0/records/0.json?readers.sort=-group", `{"Group":"workers","Offset":`)
+	v.lacks("/topics/orders/0/records/0.json?readers.sort=-group", `"Error"`)
 
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "modern", "member-1", 60_000
@@ -142,6 +168,12 @@ func TestRecordsOfATieredLog(t *testing.T) {
 	v.await("/topics/events/records?q=aaa", "No match", "partition 0 are in remote storage", "--offset 0")
 	v.await("/topics/events/records?offset=1", "Offset 1 is in remote storage", "--offset 1")
 	v.refuses(http.StatusNotFound, "/topics/events/0/records/1", "--offset 1 --max-messages 1")
+	v.await("/topics/events/0/records.json", `"First":2,"Next":3,"Remote":2`, `"Older":""`)
+
+	// A record in the tier is unread, and not deleted.
+	shop.Commit(t, client, "archive", "events", 1)
+	v.await("/group.json?id=archive", `"Partition":0,"Offset":1,"LogStart":0,"End":3,"Lag":2`)
+	v.await("/topics/events.json", `"LogStart":0,"HighWatermark":3`)
 }
 
 func TestHugeAndAbortedRecords(t *testing.T) {
@@ -211,5 +243,5 @@ func TestFaults(t *testing.T) {
 	}
 	v.lab("kill", 1)
 	v.lab("freeze", 2)
-	v.await("/lab", "thaw")
+	v.await("/lab", `value="thaw">`)
 }

@@ -48,6 +48,11 @@ func TestProcessesWithAKafkaLeader(t *testing.T) {
 	shop.CreateTopic(t, shop.Client(t, brokers[0].Bootstrap), "orders", 2)
 	v.await("/topics/orders/records?q=a", "Could not read partitions 0,1 (broker 1: runs Apache Kafka", "console-consumer")
 	v.refuses(http.StatusServiceUnavailable, "/topics/orders/0/records/0", "runs Apache Kafka")
+	v.await("/topics/orders.json", `"Size":null,"BytesIn":null,"BytesOut":null`, `"LogStart":null,"HighWatermark":null`, `"Total":null`)
+	v.await("/topics/orders/0", "position unknown")
+	v.await("/topics/orders", "The samples of broker 1 are missing: runs Apache Kafka")
+	v.await("/transactions", "This list is incomplete. Broker 1: runs Apache Kafka")
+	v.lacks("/transactions", "No open transaction", "No transactions")
 }
 
 // During a migration, a Kafka node must not look dead, and a dead one must.

@@ -1,15 +1,16 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/controller/balancer"
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
-	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -18,31 +19,30 @@ type balancePage struct {
 	Summary  string
 	Tone     string           `json:"-"`
 	Balancer *balancer.Status // nil if the active controller has not responded
-	Brokers  []loadRow
-	Moves    []moveRow
+	Brokers  table[loadRow]
+	Moves    table[moveRow]
 	// Relocations are the moves between the directories of one broker.
-	Relocations []relocationRow
-	Pager       pager
+	Relocations table[relocationRow]
 	Gaps        []string
 }
 
-// loadRow is a broker. Sizes are bytes, and -1 if unknown.
+// loadRow is a broker. Sizes are bytes.
 type loadRow struct {
 	ID                int32
 	Rack, State       string
-	Size, Used, Total int64
+	Size, Used, Total amount.Count
 	Replicas, Leaders int
 	// The differences from the mean of the brokers without a State, such as "+12%".
 	SizeSkew, ReplicaSkew, LeaderSkew string
-	Bar, MeanBar, Fill                string `json:"-"`
+	Bar, MeanBar                      string `json:"-"`
 }
 
-// moveRow is a running reassignment. Size and Copied count all new replicas, and are -1 if unknown.
-type moveRow struct {
-	replica.TopicPartition
-	Adding, Removing   []int32
-	Reason             string // empty for an operator's move
-	Size, Copied, Rate int64
+// Fill is the percentage of the fullest disk that is used.
+func (b *loadRow) Fill() (percent amount.Of[float64]) {
+	if b.Total.Value() > 0 {
+		percent = amount.Exactly(math.Round(100 * float64(b.Used.Value()) / float64(b.Total.Value())))
+	}
+	return percent
 }
 
 type relocationRow struct {
@@ -50,41 +50,56 @@ type relocationRow struct {
 	Broker int32
 }
 
+var (
+	loadList = list[loadRow]{name: "load", by: "broker", columns: order.Columns[loadRow]{
+		order.Name("broker", func(b *loadRow) int32 { return b.ID }),
+		order.Name("rack", func(b *loadRow) string { return b.Rack }),
+		order.Amount("size", func(b *loadRow) amount.Count { return b.Size }),
+		order.Quantity("replicas", func(b *loadRow) int { return b.Replicas }),
+		order.Quantity("leaders", func(b *loadRow) int { return b.Leaders }),
+		order.Amount("disk", (*loadRow).Fill),
+	}}
+	relocationList = list[relocationRow]{name: "relocations", by: "partition", columns: order.Columns[relocationRow]{
+		order.Func("partition", func(a, b *relocationRow) int { return inspect.ComparePartitions(a.TopicPartition, b.TopicPartition) }),
+		order.Name("broker", func(m *relocationRow) int32 { return m.Broker }),
+		order.Name("from", func(m *relocationRow) string { return m.From }),
+		order.Name("to", func(m *relocationRow) string { return m.To }),
+		order.Quantity("copied", func(m *relocationRow) int64 { return m.Copied }),
+	}}
+)
+
 func (r *request) balance() page {
-	var p balancePage
 	// The listing leaves out the topics that the viewer may not describe.
 	moving := slices.DeleteFunc(slices.Clone(r.census().Reassigning), func(tp replica.TopicPartition) bool {
 		return !r.mayTopic(acl.Describe, tp.Topic)
 	})
-	p.Pager, moving = r.pager(len(moving)), moving[min(r.skip(), len(moving)):]
-	moving = moving[:min(len(moving), inspect.PageSize)]
-
-	replies := inspect.Load.AskAll(r.ctx, r.node, r.unfencedBrokers(), moving)
+	replies := inspect.Load.AskAll(r.ctx, r.node, r.unfencedBrokers(), moving[:min(len(moving), inspect.MaxSized)])
+	p := balancePage{Gaps: gaps(replies)}
 	loads := map[int32]*inspect.BrokerLoad{}
+	var relocations []relocationRow
 	for i, reply := range replies {
 		if reply.Err != nil {
 			continue
 		}
 		loads[reply.Node] = &replies[i].Value
 		for _, m := range reply.Value.Relocations {
-			if r.mayTopic(acl.Describe, m.Topic) && len(p.Relocations) < inspect.PageSize {
-				p.Relocations = append(p.Relocations, relocationRow{m, reply.Node})
+			if r.mayTopic(acl.Describe, m.Topic) {
+				relocations = append(relocations, relocationRow{m, reply.Node})
 			}
 		}
+		if more := reply.Value.MoreRelocations; more > 0 {
+			p.Gaps = append(p.Gaps, fmt.Sprintf("Broker %d has %s between its directories.", reply.Node, plural(more, "further move")))
+		}
 	}
-	p.Gaps = gaps(replies)
 	p.Balancer, p.Summary, p.Tone = r.balancerStatus()
 	stored := ledger.Read(r.img)
-	p.Brokers = r.loadRows(loads, stored.Emptied)
-	for i, tp := range moving {
-		p.Moves = append(p.Moves, r.moveRow(tp, stored, func(broker int32) int64 {
-			if sizes := valueOr(loads[broker]).Sizes; i < len(sizes) {
-				return sizes[i]
-			}
-			return -1
-		}))
+	p.Brokers, p.Relocations = loadList.show(r, r.loadRows(loads, stored.Emptied)), relocationList.show(r, relocations)
+	p.Moves = moveList.show(r, r.moveRows(moving, stored, loads))
+	command := r.command("rebalance")
+	if len(r.census().Reassigning) > 0 {
+		command = r.command("reassign-partitions", "--list")
 	}
-	return page{Title: "Balance", template: "balance", data: p, Command: r.command("rebalance")}
+	return page{Title: "Balance", template: "balance", data: p, Command: command}
 }
 
 func (r *request) balancerStatus() (status *balancer.Status, summary, tone string) {
@@ -97,6 +112,8 @@ func (r *request) balancerStatus() (status *balancer.Status, summary, tone strin
 	}
 	progress := fmt.Sprintf("%s running, %s planned (%s)", plural(s.Running, "move"), number(s.Planned), byteSize(s.PlannedBytes))
 	switch {
+	case !s.Enabled && len(r.census().Reassigning) > 0:
+		return &s, "An operator is moving " + plural(len(r.census().Reassigning), "partition") + ". Continuous balancing is off.", "accent"
 	case !s.Enabled:
 		return &s, "Continuous balancing is off. Set ottla.balancer.enable=true, or run ottla rebalance.", "plain"
 	case !s.Active:
@@ -117,12 +134,13 @@ func (r *request) loadRows(loads map[int32]*inspect.BrokerLoad, emptied []int32)
 	var largest, sizes, sized, replicas, leaders, members int64
 	for b := range r.img.Cluster.Brokers() {
 		counts := valueOr(r.census().Brokers[b.ID])
-		row := loadRow{ID: b.ID, Rack: valueOr(b.Rack), Size: -1, Used: -1, Total: -1, Replicas: counts.Replicas, Leaders: counts.Leaders}
+		row := loadRow{ID: b.ID, Rack: valueOr(b.Rack), Replicas: counts.Replicas, Leaders: counts.Leaders}
 		l := loads[b.ID]
 		if l != nil {
-			if row.Size = l.Size; l.Total > 0 {
-				row.Used, row.Total, row.Fill = l.Used, l.Total, fmt.Sprintf("%.0f%%", 100*float64(l.Used)/float64(l.Total))
-			}
+			row.Size = amount.Exactly(l.Size)
+		}
+		if l != nil && l.Total > 0 {
+			row.Used, row.Total = amount.Exactly(l.Used), amount.Exactly(l.Total)
 		}
 		switch {
 		case b.Fenced:
@@ -137,14 +155,16 @@ func (r *request) loadRows(loads map[int32]*inspect.BrokerLoad, emptied []int32)
 				sizes, sized = sizes+l.Size, sized+1
 			}
 		}
-		rows, largest = append(rows, row), max(largest, row.Size)
+		rows, largest = append(rows, row), max(largest, row.Size.Value())
 	}
 	largest += largest / 10 // the mark of the mean stays visible when all are equal
 	for i := range rows {
 		row := &rows[i]
-		row.Bar, row.MeanBar = percent(row.Size, largest), percent(sizes/max(sized, 1), largest)
+		row.Bar, row.MeanBar = percent(row.Size.Value(), largest), percent(sizes/max(sized, 1), largest)
+		if row.State == "" && row.Size.IsKnown() {
+			row.SizeSkew = skew(row.Size.Value(), sizes, sized)
+		}
 		if row.State == "" {
-			row.SizeSkew = skew(row.Size, sizes, sized)
 			row.ReplicaSkew, row.LeaderSkew = skew(int64(row.Replicas), replicas, members), skew(int64(row.Leaders), leaders, members)
 		}
 	}
@@ -153,34 +173,11 @@ func (r *request) loadRows(loads map[int32]*inspect.BrokerLoad, emptied []int32)
 
 // skew formats the difference of a value from the mean of count values.
 func skew(value, sum, count int64) string {
-	if value < 0 || sum == 0 {
+	if sum == 0 {
 		return ""
 	}
 	if text := fmt.Sprintf("%+.0f%%", 100*(float64(value)*float64(count)/float64(sum)-1)); text[1:] != "0%" {
 		return text
 	}
 	return "±0%"
-}
-
-// moveRow describes a reassignment. sizeOn returns the size of a broker's replica, or -1.
-func (r *request) moveRow(tp replica.TopicPartition, stored ledger.Ledger, sizeOn func(broker int32) int64) moveRow {
-	t := r.img.Topics.ByName(tp.Topic)
-	p := t.Partition(tp.Partition)
-	row := moveRow{TopicPartition: tp, Adding: p.AddingReplicas, Removing: p.RemovingReplicas, Size: -1, Copied: -1, Rate: -1}
-	if m := stored.Find(protocol.PartitionID{TopicID: t.ID, Partition: tp.Partition}); m.Matches(p) {
-		row.Reason = cmp.Or(m.Reason, "balance")
-	}
-	size, copied := sizeOn(p.Leader), int64(0)
-	if size < 0 {
-		return row
-	}
-	row.Size = size * int64(len(row.Adding))
-	for _, id := range row.Adding {
-		if sizeOn(id) < 0 {
-			return row
-		}
-		copied += min(sizeOn(id), size)
-	}
-	row.Copied, row.Rate = copied, r.c.rates.of(meterKey{p.Leader, "moved", fmt.Sprint(tp, row.Adding)}, copied)
-	return row
 }

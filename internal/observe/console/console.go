@@ -20,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/bind"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/topicpolicy"
 )
 
 // ListenerKey is the setting that opens a console.
@@ -66,6 +67,8 @@ type Console struct {
 	census       censusCache
 	applications applicationsCache
 	rates        rates
+	hours        hourCache
+	policies     topicpolicy.Cache
 }
 
 // Open listens and serves until Close.

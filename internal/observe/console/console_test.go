@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/observe/amount"
+	"github.com/ottla-io/ottla/internal/observe/samples"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
@@ -82,6 +84,36 @@ func TestTimeline(t *testing.T) {
 	}
 	if e := all[1]; e.Lanes[0].Below != absent || e.Lanes[2].Below != "Follower" || e.Rows[3].Text != "3 follows 2" {
 		t.Errorf("the failover is %+v", e)
+	}
+}
+
+// The old leader is isolated for 7 s, and its successor stops 4 s after it has returned.
+func TestAReturningVoterIsNoPartOfTheNextElection(t *testing.T) {
+	step := func(ms int64, epoch int32, state string, leader int32) raft.Step {
+		return raft.Step{Time: ms * 1000, Epoch: epoch, State: state, Leader: leader}
+	}
+	s := &snapshot{Voters: []int32{1, 2, 3}, history: map[int32]history{
+		1: {steps: []raft.Step{
+			step(0, 1, "Leader", 1), step(13_000, 1, "Resigned", 1), step(14_500, 1, "Prospective", -1), step(17_000, 2, "Follower", 2), step(21_030, 3, "Follower", 3),
+		}},
+		2: {steps: []raft.Step{step(12_000, 1, "Prospective", 1), step(12_020, 2, "Leader", 2), step(21_000, 2, "Resigned", 2)}},
+		3: {steps: []raft.Step{step(12_021, 2, "Follower", 2), step(21_010, 2, "Prospective", 2), step(21_025, 3, "Leader", 3)}},
+	}}
+	all, _ := s.elections(0, 3)
+	if all[0].Title != "Controller 3 elected in 25 ms" || all[2].Title != "Controller 2 elected in 20 ms" {
+		t.Errorf("the newest cards are %q, %q and %q", all[0].Title, all[1].Title, all[2].Title)
+	}
+}
+
+func TestChartLeavesGaps(t *testing.T) {
+	values := []amount.Of[float64]{amount.Exactly(10.0), amount.Exactly(30.0), {}, amount.Exactly(0.0), amount.AtLeast(20.0)}
+	next := 0
+	c := newChart("", "", decimal).add("", "", make([]samples.Joined, len(values)), func(samples.Joined) amount.Of[float64] {
+		next++
+		return values[next-1]
+	})
+	if s := c.Series[0]; c.Top != 40 || s.Line() != "M0 75.0H1V25.0H2M3 100.0H4" || s.Bounds() != "M4 50.0H5" || s.Texts() != "10|30|no data|0|at least 20" {
+		t.Errorf("up to %v, the line is %s, the bounds are %s, and the texts %s", c.Top, s.Line(), s.Bounds(), s.Texts())
 	}
 }
 

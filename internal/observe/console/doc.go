@@ -6,5 +6,5 @@
 //
 // Never changes the cluster, except through a Lab. Never works while nobody looks, and keeps no
 // state for a viewer but the login: the browser polls, and viewers share the cached snapshot,
-// census and journal.
+// census, journal and samples.
 package console

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -50,6 +51,17 @@ type LabNode struct {
 	Role, State, Error string
 	Actions            []string
 	IsChanging         bool // it is starting or stopping
+}
+
+// labActions has the actions of all states. Each keeps its place on a node's card, so that a second click cannot hit another.
+var labActions = []string{"start", "stop", "kill", "freeze", "thaw", "corrupt", "isolate", "reconnect", "hang disk", "fill disk", "heal disk"}
+
+// Buttons returns all actions. Those that apply are Current.
+func (n LabNode) Buttons() (all []menuItem) {
+	for _, action := range labActions {
+		all = append(all, menuItem{Text: action, Current: slices.Contains(n.Actions, action)})
+	}
+	return all
 }
 
 type labPage struct {

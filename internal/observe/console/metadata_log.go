@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 
 type logPage struct {
 	Filter                          logFilter
+	Error                           string `json:",omitempty"` // of the filter
 	LogStart, HighWatermark, LogEnd int64
 	First, Last                     int64 // the offsets that were searched
 	Kinds                           []kindCount
@@ -59,12 +59,11 @@ func (r *request) metadataLog() page {
 	f := logFilter{get("type"), get("topic"), get("broker"), get("from"), get("to")}
 	from, fromErr := parseMoment(f.From, time.Now())
 	to, toErr := parseMoment(f.To, time.Now())
-	broker, err := strconv.ParseInt(cmp.Or(f.Broker, "-1"), 10, 32)
-	if err != nil {
-		err = errors.New("the broker must be a number")
-	}
+	to = to.through(f.To)
+	broker, err := parseBroker(f.Broker)
 	if err := cmp.Or(fromErr, toErr, err); err != nil {
-		return failed(http.StatusBadRequest, sentence(err.Error()))
+		p := logPage{Filter: f, Error: sentence(err.Error())}
+		return page{Title: "Metadata log", template: "metadata-log", data: p, Still: true, status: http.StatusBadRequest}
 	}
 	q := r.node.Node().Quorum()
 	p := logPage{Filter: f, HighWatermark: q.HighWatermark(), LogEnd: q.LogEndOffset()}
@@ -75,7 +74,7 @@ func (r *request) metadataLog() page {
 	skipped := sort.Search(len(found.entries), func(i int) bool { return !from.after(found.entries[i]) })
 	if entries := found.entries[skipped:]; len(entries) > 0 {
 		p.First, p.Last = entries[0].offset, entries[len(entries)-1].offset
-		if r.selectRows(&p, entries, int32(broker)); p.Older == "" && skipped == 0 && p.First > p.LogStart {
+		if r.selectRows(&p, entries, broker); p.Older == "" && skipped == 0 && p.First > p.LogStart {
 			p.Older = r.with("to", fmt.Sprint(p.First-1))
 		}
 	}
@@ -83,6 +82,18 @@ func (r *request) metadataLog() page {
 		p.Newest = r.with("to", "")
 	}
 	return page{Title: "Metadata log", template: "metadata-log", data: p, Still: to != nil, Command: "ottla dump-log --cluster-metadata-decoder --files SEGMENT"}
+}
+
+// parseBroker returns -1 for empty text.
+func parseBroker(text string) (int32, error) {
+	if text == "" {
+		return -1, nil
+	}
+	id, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 0, fmt.Errorf("the broker %.50q is invalid; write its id, such as 1", text)
+	}
+	return int32(id), nil
 }
 
 type logRange struct {
@@ -156,6 +167,14 @@ func parseMoment(text string, now time.Time) (*moment, error) {
 		}
 	}
 	return nil, fmt.Errorf("%.50q is neither an offset nor a time such as 12:04 or 2026-03-01 12:04:30", text)
+}
+
+// through returns the last millisecond of a time that was parsed from text. It returns an offset, or nil, as it is.
+func (m *moment) through(text string) *moment {
+	if m == nil || !m.isTime {
+		return m
+	}
+	return &moment{m.value + precisionOf(text).Milliseconds() - 1, true}
 }
 
 // parseOffset also reads offsets as the pages print them.

@@ -3,11 +3,13 @@ package console
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
@@ -24,6 +26,13 @@ type mirrorPlanPage struct {
 	Findings                   []mirrorapi.Finding
 	Pager                      pager
 }
+
+var findingList = list[mirrorapi.Finding]{by: "effect", columns: order.Columns[mirrorapi.Finding]{
+	order.Name("effect", func(f *mirrorapi.Finding) int { return slices.Index([]bool{true, false}, f.Blocks) }),
+	order.Name("kind", func(f *mirrorapi.Finding) string { return string(f.Kind) }),
+	order.Name("difference", func(f *mirrorapi.Finding) string { return f.Text }),
+	order.Name("remedy", func(f *mirrorapi.Finding) string { return f.Remedy }),
+}}
 
 // mirrorPlan needs Alter on the cluster, as ottla mirror plan does, because it shows the source's users and ACLs.
 // It reads the source, so the browser does not refresh it.
@@ -53,12 +62,13 @@ func (r *request) mirrorPlan() page {
 		return failed(http.StatusServiceUnavailable, "The clusters cannot be compared: "+reply.Err.Error()+".")
 	}
 	all := reply.Value.Findings
-	p := mirrorPlanPage{Mirror: name, Groups: len(reply.Value.Groups), Pager: r.pager(len(all))}
+	shown := findingList.show(r, all)
+	p := mirrorPlanPage{Mirror: name, Groups: len(reply.Value.Groups), Findings: shown.Entries, Pager: shown.Pager}
 	for _, f := range all {
 		if f.Blocks {
 			p.Blocking++
 		}
 	}
-	p.Warnings, p.Findings = len(all)-p.Blocking, all[min(r.skip(), len(all)):min(r.skip()+inspect.PageSize, len(all))]
+	p.Warnings = len(all) - p.Blocking
 	return page{Title: "Plan of " + name, Parents: []link{{"Mirrors", "/mirrors"}}, Still: true, template: "mirror-plan", data: p, Command: command}
 }

@@ -11,8 +11,10 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror"
+	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 )
 
@@ -47,13 +49,23 @@ type mirrorTopicRow struct {
 	mirrorLag
 }
 
-// mirrorLag sums up partitions. Lag counts offsets. It and LagTime are -1 if unknown, and after a promotion.
+var mirrorTopicList = list[mirrorTopicRow]{by: "state", columns: order.Columns[mirrorTopicRow]{
+	order.Name("topic", func(t *mirrorTopicRow) string { return t.Topic }),
+	order.Func("state", func(a, b *mirrorTopicRow) int { return mirror.CompareStates(a.State, b.State) }),
+	order.Amount("lag", func(t *mirrorTopicRow) amount.Count { return t.Lag }),
+	order.Amount("time", func(t *mirrorTopicRow) amount.Of[time.Duration] { return t.LagTime }),
+	order.Name("mirror", func(t *mirrorTopicRow) string { return t.Mirror }),
+	order.Quantity("partitions", func(t *mirrorTopicRow) int { return t.Partitions }),
+	order.Name("cause", func(t *mirrorTopicRow) string { return t.Cause }),
+}}
+
+// mirrorLag sums up partitions. Lag counts offsets. It and LagTime are unknown after a promotion.
 type mirrorLag struct {
 	State      string
 	Tone       string `json:"-"`
 	Partitions int
-	Lag        int64
-	LagTime    time.Duration
+	Lag        amount.Count
+	LagTime    amount.Of[time.Duration]
 }
 
 var mirrorTones = map[string]string{
@@ -61,9 +73,9 @@ var mirrorTones = map[string]string{
 }
 
 func mirrorLagOf(o mirror.TopicOverview) mirrorLag {
-	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, o.Lag, durations.Millis(o.LagMs)}
+	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, amount.Exactly(o.Lag), amount.Exactly(durations.Millis(o.LagMs))}
 	if o.State == mirrorapi.Promoted || o.State == mirrorapi.Offline || o.Partitions == 0 {
-		l.Lag, l.LagTime = -1, -1
+		l.Lag, l.LagTime = amount.Count{}, amount.Of[time.Duration]{}
 	}
 	return l
 }
@@ -109,9 +121,9 @@ func (r *request) mirrors() page {
 			card.Problems = []string{sentence(mirror.HiddenProblems)}
 		}
 	}
-	slices.SortStableFunc(p.Topics, func(a, b mirrorTopicRow) int { return mirror.CompareStates(a.State, b.State) })
-	p.Gaps, p.Pager, p.Topics = gaps(replies), r.pager(len(p.Topics)), p.Topics[min(r.skip(), len(p.Topics)):]
-	p.Topics = p.Topics[:min(len(p.Topics), inspect.PageSize)]
+	shown := mirrorTopicList.show(r, p.Topics)
+	p.Topics, p.Pager = shown.Entries, shown.Pager
+	p.Gaps = gaps(replies)
 	return page{Title: "Mirrors", template: "mirrors", data: p, Command: r.command("mirror list")}
 }
 

@@ -7,34 +7,46 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
+	"github.com/ottla-io/ottla/internal/observe/order"
 )
 
 type partitionPage struct {
 	Topic             string
 	Partition         partitionRow
 	MinISR            int
-	LastStable        int64
+	LastStable        amount.Count
 	PendingISR        []int32
 	Replicas          []replicaBar
+	Pager             pager           // of Replicas
 	Epochs            []inspect.Epoch // oldest first
 	Reasons, Remedies []string
 	History           []logRow
-	Producers         []producerRow
+	Producers         *listing[inspect.Producer] // nil without Read
 	MayRead           bool
 	Axis              axis `json:"-"`
 }
 
-// replicaBar is a replica as its leader sees it, and as it sees itself. Unknown numbers are -1.
+// replicaBar is a replica as its leader sees it, and as it sees itself.
 type replicaBar struct {
 	Broker                            int32
 	Role, Move, Trouble               string
-	LogEnd, Lag                       int64 // LogEnd is the replica's own if the leader does not know it
-	SinceFetch, SinceCaughtUp         time.Duration
-	OwnLogEnd, OwnHighWatermark, Size int64
+	LogEnd, Lag                       amount.Count // LogEnd is the replica's own if the leader does not know it
+	SinceFetch, SinceCaughtUp         amount.Of[time.Duration]
+	OwnLogEnd, OwnHighWatermark, Size amount.Count
 	Fill                              string `json:"-"`
 }
+
+var replicaList = list[replicaBar]{name: "replicas", by: "broker", columns: order.Columns[replicaBar]{
+	order.Name("broker", func(b *replicaBar) int32 { return b.Broker }),
+	order.Amount("fetch", func(b *replicaBar) amount.Of[time.Duration] { return b.SinceFetch }),
+	order.Amount("caught-up", func(b *replicaBar) amount.Of[time.Duration] { return b.SinceCaughtUp }),
+	order.Amount("end", func(b *replicaBar) amount.Count { return b.OwnLogEnd }),
+	order.Amount("watermark", func(b *replicaBar) amount.Count { return b.OwnHighWatermark }),
+	order.Amount("size", func(b *replicaBar) amount.Count { return b.Size }),
+}}
 
 // axis is the range of offsets that the bars show. It zooms in on the end of the log, where the
 // replicas differ.
@@ -59,12 +71,19 @@ func (a axis) Committed(logEnd int64) string {
 	return a.At(min(logEnd, a.HighWatermark))
 }
 
-func newAxis(logStart, highWatermark int64, bars []replicaBar) axis {
-	offsets := []int64{highWatermark}
-	for _, b := range bars {
-		offsets = append(offsets, b.LogEnd)
+func newAxis(p partitionRow, bars []replicaBar) axis {
+	var offsets []int64
+	highWatermark := int64(-1)
+	if p.HighWatermark.IsKnown() {
+		highWatermark = p.HighWatermark.Value()
+		offsets = append(offsets, highWatermark)
 	}
-	if offsets = slices.DeleteFunc(offsets, func(n int64) bool { return n < 0 }); len(offsets) == 0 {
+	for _, b := range bars {
+		if b.LogEnd.IsKnown() {
+			offsets = append(offsets, b.LogEnd.Value())
+		}
+	}
+	if len(offsets) == 0 {
 		return axis{HighWatermark: -1}
 	}
 	low, high := slices.Min(offsets), slices.Max(offsets)
@@ -72,21 +91,23 @@ func newAxis(logStart, highWatermark int64, bars []replicaBar) axis {
 	for span/3*2 < high-low && span < 1<<61 {
 		span *= 2
 	}
-	return axis{max(high-span, min(logStart, low), 0), high, highWatermark}
+	return axis{max(high-span, min(p.LogStart.Value(), low), 0), high, highWatermark}
 }
 
 const maxHistory = 15
 
 func (r *request) partition(t *image.Topic, index int32) page {
 	state, need := t.Partition(index), r.minISR(t.Name)
-	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, state.Replicas, inspect.Range{Topic: t.Name, First: index, Count: 1})
-	leader := replies.leader(index, state)
+	replies := inspect.Replicas.AskAll(r.ctx, r.node, state.Replicas, inspect.Range{Topic: t.Name, First: index, Count: 1})
+	leader := leaderAmong(replies, index, state)
 	p := partitionPage{
-		Topic: t.Name, Partition: r.partitionRow(t.Name, index, state, need, leader), MinISR: need, LastStable: -1,
-		Producers: r.producers(t.Name, index, leader), MayRead: r.mayTopic(acl.Read, t.Name),
+		Topic: t.Name, Partition: r.partitionRow(t.Name, index, state, need), MinISR: need,
+		Producers: r.producers(t, index), MayRead: r.mayTopic(acl.Read, t.Name),
 	}
 	if leader != nil {
-		p.LastStable, p.PendingISR, p.Epochs = leader.LastStable, leader.PendingISR, leader.Epochs
+		p.Partition.setExtent(inspect.Extent{LogStart: leader.LogStart, HighWatermark: leader.HighWatermark, Size: leader.Size})
+		p.LastStable = amount.Exactly(leader.LastStable)
+		p.PendingISR, p.Epochs = leader.PendingISR, leader.Epochs
 		slices.Reverse(p.Epochs)
 	}
 	for _, reply := range replies {
@@ -95,13 +116,25 @@ func (r *request) partition(t *image.Topic, index int32) page {
 		bar.addLeaderView(leader)
 		p.Replicas = append(p.Replicas, bar)
 	}
-	p.Axis = newAxis(p.Partition.LogStart, p.Partition.HighWatermark, p.Replicas)
+	shown := replicaList.showAll(r, p.Replicas)
+	p.Replicas, p.Pager = shown.Entries, shown.Pager
+	p.Axis = newAxis(p.Partition, p.Replicas)
 	r.explainPartition(&p, partitionID{t.ID, index})
 	name := fmt.Sprintf("%s-%d", t.Name, index)
 	return page{
 		Title: name, Parents: []link{{"Topics", "/topics"}, {t.Name, "/topics/" + t.Name}}, template: "partition", data: p,
 		Command: r.command("explain partition " + name),
 	}
+}
+
+// leaderAmong returns the replica of the broker that leads by the image and by its own account, or nil.
+func leaderAmong(replies []inspect.Reply[map[int32]*inspect.Replica], index int32, p *image.Partition) *inspect.Replica {
+	for _, reply := range replies {
+		if r := reply.Value[index]; reply.Node == p.Leader && r != nil && r.Leads && !r.Offline {
+			return r
+		}
+	}
+	return nil
 }
 
 func (r *request) explainPartition(p *partitionPage, id partitionID) {
@@ -120,7 +153,7 @@ func (r *request) explainPartition(p *partitionPage, id partitionID) {
 }
 
 func newReplicaBar(id int32, p *image.Partition) replicaBar {
-	b := replicaBar{Broker: id, Role: "out of sync", Fill: "out", LogEnd: -1, Lag: -1, SinceFetch: -1, SinceCaughtUp: -1, OwnLogEnd: -1, OwnHighWatermark: -1, Size: -1}
+	b := replicaBar{Broker: id, Role: "out of sync", Fill: "out"}
 	switch {
 	case id == p.Leader:
 		b.Role, b.Fill = "leader", "isr"
@@ -146,7 +179,8 @@ func (b *replicaBar) addOwnView(own *inspect.Replica, err error) {
 	case own.Offline:
 		b.Trouble = "log directory offline"
 	default:
-		b.LogEnd, b.OwnLogEnd, b.OwnHighWatermark, b.Size = own.LogEnd, own.LogEnd, own.HighWatermark, own.Size
+		b.OwnLogEnd, b.OwnHighWatermark = amount.Exactly(own.LogEnd), amount.Exactly(own.HighWatermark)
+		b.LogEnd, b.Size = b.OwnLogEnd, amount.Exactly(own.Size)
 	}
 }
 
@@ -156,10 +190,11 @@ func (b *replicaBar) addLeaderView(leader *inspect.Replica) {
 	}
 	for _, f := range leader.Followers {
 		if f.ID == b.Broker && f.LogEnd >= 0 {
-			b.LogEnd, b.SinceFetch, b.SinceCaughtUp = f.LogEnd, f.SinceFetch, f.SinceCaughtUp
+			b.LogEnd = amount.Exactly(f.LogEnd)
+			b.SinceFetch, b.SinceCaughtUp = amount.Exactly(f.SinceFetch), amount.Exactly(f.SinceCaughtUp)
 		}
 	}
-	if b.LogEnd >= 0 {
-		b.Lag = max(leader.LogEnd-b.LogEnd, 0)
+	if b.LogEnd.IsKnown() {
+		b.Lag = amount.Exactly(max(leader.LogEnd-b.LogEnd.Value(), 0))
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
-	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/survey"
 )
 
@@ -42,11 +41,6 @@ func paragraphs(all []problem) []problem {
 	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.IsOnlyARow })
 }
 
-// groupRows selects the problems that have a row in the table of groups.
-func groupRows(all []problem) []problem {
-	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.Row == nil })
-}
-
 // serious leaves out what is part of normal operation.
 func serious(all []problem) []problem {
 	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.Tone == "plain" })
@@ -58,7 +52,8 @@ type judgement struct {
 	survey.Verdict
 }
 
-// judge surveys the cluster once for a request, whose user may describe the cluster. It reads the metadata log only if it
+// judge surveys the cluster once for a request. A user who may not describe the cluster may see only the survey's
+// Groups. It reads the metadata log only if it
 // is to say since when a broker is down.
 func (r *request) judge(withHistory bool) *judgement {
 	if r.judgement == nil {
@@ -157,8 +152,13 @@ func sentence(s string) string {
 	return strings.ToUpper(s[:1]) + s[1:] + "."
 }
 
+type problemsPage struct {
+	verdict
+	Behind table[behindRow] `json:"-"` // Problems has the same rows
+}
+
 func (r *request) problemsPage() page {
-	return page{Title: "Problems", template: "problems", data: r.verdict(true /* withHistory */), Command: r.command("health")}
+	return page{Title: "Problems", template: "problems", data: problemsPage{r.verdict(true /* withHistory */), r.groupsBehind()}, Command: r.command("health")}
 }
 
 type affectedPage struct {
@@ -187,11 +187,13 @@ func (r *request) affectedPartitions() page {
 	}
 	f := j.Findings[at]
 	all := j.survey.PartitionsOf(f)
-	data := &affectedPage{Problem: r.problemOf(f), Unlisted: f.Affected.Partitions - len(all), Pager: r.pager(len(all))}
-	for _, a := range all[min(r.skip(), len(all)):min(r.skip()+inspect.PageSize, len(all))] {
+	data := &affectedPage{Problem: r.problemOf(f), Unlisted: f.Affected.Partitions - len(all)}
+	for _, a := range all {
 		state := r.img.Topics.Partition(a.Name.Topic, a.Name.Partition)
 		data.Partitions = append(data.Partitions, affectedRow{a.Name.Topic, a.Name.Partition, state.Leader, a.State, state.Replicas, state.ISR})
 	}
+	shown := affectedList.show(r, data.Partitions)
+	data.Partitions, data.Pager = shown.Entries, shown.Pager
 	p.data = data
 	return p
 }

@@ -24,6 +24,8 @@ type recordPage struct {
 	Views      []menuItem `json:"-"`
 }
 
+var readerList = list[inspect.Reader]{name: "readers", columns: inspect.ReaderColumns, by: "group"}
+
 type recordHeader struct {
 	Key   string
 	Value content
@@ -77,8 +79,7 @@ func (r *request) record(leader int32, at inspect.Place) (page, error) {
 		return menuItem{Text: text, URL: r.with("view", string(v)), Current: v == chosen}
 	}
 	p.Views = []menuItem{offer("Automatic", viewAuto), offer("Text", viewText), offer("Hex", viewHex)}
-	f := inspect.Filter{Viewer: r.viewer, From: r.query.Get("from"), Record: at}
-	p.Readers = listFiltered(r, inspect.Readers, f, group.OffsetsTopic, func(g inspect.Reader) string { return g.Group })
+	p.Readers = readerList.gather(r, inspect.Readers, inspect.Filter{Record: at}, r.unfencedBrokers(), group.OffsetsTopic)
 	return page{Title: fmt.Sprintf("Partition %d, offset %s", at.Partition, number(at.Offset)), Still: true, template: "record", data: p}, nil
 }
 

@@ -51,10 +51,7 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 		if err != nil {
 			return s, fmt.Errorf("the time %.50q is invalid; write 12:04, 2026-03-01 12:04:30, RFC 3339 (in a URL, + is %%2B) or milliseconds since 1970", f.Time)
 		}
-		s.UntilMs = at.value
-		if at.isTime {
-			s.UntilMs += precisionOf(f.Time).Milliseconds() - 1
-		}
+		s.UntilMs = at.through(f.Time).value
 	}
 	first, count, err := f.partitions(t)
 	if err != nil {

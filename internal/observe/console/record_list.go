@@ -33,6 +33,7 @@ type recordListPage struct {
 	Scanned scanProgress
 	Older   string // the URL that continues the listing or the search
 	Newest  string
+	Pinned  string `json:"-"` // the URL at which these records stay while newer ones arrive
 	Notes   []string
 	Gaps    []string
 }
@@ -81,6 +82,8 @@ func (r *request) recordList(t *image.Topic) page {
 	}
 	if !f.startsAtNewest() {
 		p.Newest = r.without("cursor", "offset", "time")
+	} else {
+		p.Pinned = r.with("cursor", cursorOf(startsOf(s.Positions)))
 	}
 	out.Still = f.Search != "" || !f.startsAtNewest()
 	out.Command = r.command("console-consumer", "--topic", t.Name, "--from-beginning")
@@ -94,6 +97,18 @@ func (r *request) recordList(t *image.Topic) page {
 		out.Command = r.consumeCommand(t.Name, only.Partition, from)
 	}
 	return out
+}
+
+// startsOf returns the positions from which a scan of the newest records has started.
+func startsOf(positions []search.Position) (starts []search.Position) {
+	for _, at := range positions {
+		start := search.Position{Before: search.Newest}
+		if at.Opened {
+			start.Before = at.HighWatermark
+		}
+		starts = append(starts, start)
+	}
+	return starts
 }
 
 func (r *request) consumeCommand(topic string, partition int32, offset int64) string {

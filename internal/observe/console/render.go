@@ -26,7 +26,8 @@ var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"num": number[int64], "count": number[int], "plural": plural, "bytes": byteSize, "byteRate": byteRate, "duration": duration,
 		"ids": explain.IDs, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
-		"tone": tone, "paragraphs": paragraphs, "groupRows": groupRows,
+		"numOf": amountHTML(number[int64]), "bytesOf": amountHTML(byteSize), "rateOf": amountHTML(bytesPerSecond), "timeOf": timeOf,
+		"tone": tone, "paragraphs": paragraphs,
 	}).ParseFS(assets, "templates/*.html"))
 })
 
@@ -222,9 +223,9 @@ func tone(state string) string {
 		return "good"
 	case "Leader", "leader", "Ongoing":
 		return "accent"
-	case "fenced", "offline", "unwritable", "under min ISR", "killed", "log directory offline":
+	case "fenced", "offline", "unwritable", "under min ISR", "killed", "log directory offline", string(inspect.Stuck):
 		return "bad"
-	case "Empty", "Dead", "CompleteAbort", "stopped", inspect.ErrUnsupported.Error():
+	case "Empty", "Dead", "CompleteAbort", "stopped", "no members", "has just started", inspect.ErrUnsupported.Error():
 		return "plain"
 	}
 	return "warn"

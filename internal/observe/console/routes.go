@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"net/url"
 	"runtime/debug"
@@ -38,6 +37,7 @@ func (c *Console) routes() http.Handler {
 		"GET /topics/{topic}":                 ofTopic(acl.Describe, (*request).topic),
 		"GET /topics/{topic}/{index}":         ofPartition(acl.Describe, (*request).partition),
 		"GET /topics/{topic}/{index}/records": ofPartition(acl.Read, (*request).records),
+		"GET /search":                         (*request).search,
 		"GET /groups":                         (*request).groups,
 		"GET /group":                          (*request).group,
 		"GET /transactions":                   (*request).transactions,
@@ -100,6 +100,7 @@ type request struct {
 
 	explainer *explain.Ledger // see ledger
 	judgement *judgement      // see judge
+	refusal   string          // what is wrong with a parameter of a list or a chart; it replaces the page
 }
 
 type builder func(*request) page
@@ -183,7 +184,11 @@ func (r *request) render(build builder) (out response) {
 		return r.frame(failed(http.StatusServiceUnavailable, "This node cannot check your rights now, because it has not loaded the ACLs. Start a majority of the controllers."))
 	}
 	r.restoreTopicSuffix()
-	return r.frame(build(r))
+	p := build(r)
+	if r.refusal != "" {
+		p = failed(http.StatusBadRequest, r.refusal)
+	}
+	return r.frame(p)
 }
 
 // identify sets the principal whose ACLs apply.
@@ -284,29 +289,6 @@ func (r *request) without(keys ...string) string {
 		q.Del(key)
 	}
 	return (&url.URL{Path: r.http.URL.Path, RawQuery: q.Encode()}).String()
-}
-
-// pager links the pages of a listing.
-type pager struct {
-	Total                 int
-	First, Previous, Next string `json:",omitempty"`
-}
-
-// skip is the number of entries before this page.
-func (r *request) skip() int {
-	n, _ := strconv.Atoi(r.query.Get("skip")) // anything else is the first page
-	return min(max(n, 0), math.MaxInt32-inspect.PageSize)
-}
-
-func (r *request) pager(total int) pager {
-	p := pager{Total: total}
-	if r.skip() > 0 {
-		p.Previous = r.with("skip", strconv.Itoa(max(min(r.skip(), total)-inspect.PageSize, 0)))
-	}
-	if next := r.skip() + inspect.PageSize; next < total {
-		p.Next = r.with("skip", strconv.Itoa(next))
-	}
-	return p
 }
 
 // command is a tool's command line, with a broker of this cluster after the tool's name.

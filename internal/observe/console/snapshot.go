@@ -17,9 +17,8 @@ import (
 const (
 	snapshotTTL = 500 * time.Millisecond
 	// unwatched is the pause after which rates start anew.
-	unwatched  = 10 * time.Second
-	maxSteps   = 1000 // of each voter
-	maxSamples = 120
+	unwatched = 10 * time.Second
+	maxSteps  = 1000 // of each voter
 )
 
 // snapshot is the status of all nodes at one time. It is immutable.
@@ -31,7 +30,6 @@ type snapshot struct {
 	self    int32
 	nodes   map[int32]inspect.Reply[inspect.NodeStatus]
 	history map[int32]history // outlives a voter's process
-	traffic []trafficSample   // oldest first
 
 	uninspectable []int32 // the nodes that run Kafka or an old release, sorted
 	unwritable    diagnosis.UnwritableByLeader
@@ -43,9 +41,6 @@ type history struct {
 	steps []raft.Step
 	skew  time.Duration // by which its clock is certainly ahead of ours
 }
-
-// trafficSample is the cluster's traffic per second.
-type trafficSample struct{ Records, Produce, Fetch, Replication int64 }
 
 // watcher shares the latest snapshot between viewers.
 type watcher struct {
@@ -91,9 +86,6 @@ func takeSnapshot(i *inspect.Inspector, before *snapshot) *snapshot {
 		s.foreignQuorum = i.DescribeQuorum(context.Background(), s.Leader)
 	}
 	s.extendHistory(before, began)
-	if began.Sub(before.at) < unwatched {
-		s.traffic = append(slices.Clone(last(before.traffic, maxSamples-1)), s.trafficSince(before))
-	}
 	return s
 }
 
@@ -170,21 +162,6 @@ func (s *snapshot) extendHistory(before *snapshot, began time.Time) {
 		}
 		s.history[id] = h
 	}
-}
-
-func (s *snapshot) trafficSince(before *snapshot) (sum trafficSample) {
-	for id := range s.nodes {
-		now, then := s.status(id), before.status(id)
-		if now == nil || then == nil {
-			continue
-		}
-		elapsed := now.Time.Sub(then.Time)
-		sum.Records += perSecond(now.MessagesIn-then.MessagesIn, elapsed)
-		sum.Produce += perSecond(now.BytesIn-then.BytesIn, elapsed)
-		sum.Fetch += perSecond(now.BytesOut-then.BytesOut, elapsed)
-		sum.Replication += perSecond(now.ReplicationBytesIn-then.ReplicationBytesIn, elapsed)
-	}
-	return sum
 }
 
 // perSecond is 0 for a counter that a restart has reset.

@@ -90,7 +90,7 @@ func (s *snapshot) mergedSteps() (all []voterStep) {
 func splitRuns(steps []voterStep) (runs []run) {
 	won := int32(-1) // the latest epoch with a leader
 	for i, s := range steps {
-		if i == 0 || runs[len(runs)-1].endsBefore(steps, s) {
+		if i == 0 || runs[len(runs)-1].endsBefore(steps, s, won) {
 			runs = append(runs, run{from: i, win: -1})
 		}
 		r := &runs[len(runs)-1]
@@ -104,13 +104,34 @@ func splitRuns(steps []voterStep) (runs []run) {
 	return runs
 }
 
-func (r run) endsBefore(steps []voterStep, next voterStep) bool {
+func (r run) endsBefore(steps []voterStep, next voterStep, won int32) bool {
 	pause := next.since(steps[r.to-1])
 	if r.win < 0 {
-		return pause > pauseWithoutWin
+		own := steps[r.from:r.to]
+		return pause > pauseWithoutWin || (startsElection(next, won) && hasSettled(own, won))
 	}
 	epoch := steps[r.win].Epoch
 	return pause > pauseAfterWin || next.Epoch > epoch || next.Epoch == epoch && (next.State == "Prospective" || next.State == "Resigned")
+}
+
+// startsElection reports whether a step gives up the leader of the latest epoch that has one.
+func startsElection(s voterStep, won int32) bool {
+	return s.Epoch == won && s.Ballot == nil && (s.State == "Prospective" || s.State == "Resigned")
+}
+
+// hasSettled reports whether each voter of some steps ends up following the latest leader, or has not heard of its epoch.
+// Such steps, as those of an isolated voter, are no part of the next election.
+func hasSettled(steps []voterStep, won int32) bool {
+	latest := map[int32]voterStep{}
+	for _, s := range steps {
+		latest[s.voter] = s
+	}
+	for _, s := range latest {
+		if s.Epoch >= won && s.State != "Follower" {
+			return false
+		}
+	}
+	return true
 }
 
 func (s *snapshot) draw(steps []voterStep, r run) election {

@@ -1,16 +1,16 @@
 package console
 
 import (
-	"fmt"
-	"net/http"
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
-	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/observe/order"
 )
 
 type topicsPage struct {
@@ -20,169 +20,109 @@ type topicsPage struct {
 	Gaps   []string
 }
 
-// topicRow sums up a topic. Size is that of all replicas; unknown numbers are -1.
+// topicRow sums up a topic. Size is that of all replicas, and the rates are those of the brokers' latest samples.
 type topicRow struct {
-	Name                    string
-	Replicas                int
-	Health                  diagnosis.Counts
-	Size, BytesIn, BytesOut int64
+	Name              string
+	Replicas          int
+	Health            diagnosis.Counts
+	Size              amount.Count
+	BytesIn, BytesOut amount.Of[float64]
+
+	topic *image.Topic
 }
+
+var topicList = list[topicRow]{by: "name", columns: order.Columns[topicRow]{
+	order.Name("name", func(t *topicRow) string { return t.Name }),
+	order.Func("state", func(a, b *topicRow) int { // the worst first
+		return cmp.Or(b.Health.Offline-a.Health.Offline, b.Health.Unwritable-a.Health.Unwritable,
+			b.Health.UnderMinISR-a.Health.UnderMinISR, b.Health.UnderReplicated-a.Health.UnderReplicated)
+	}),
+	order.Amount("size", func(t *topicRow) amount.Count { return t.Size }),
+	order.Amount("produce", func(t *topicRow) amount.Of[float64] { return t.BytesIn }),
+	order.Amount("fetch", func(t *topicRow) amount.Of[float64] { return t.BytesOut }),
+	order.Quantity("partitions", func(t *topicRow) int { return t.Health.Partitions }),
+	order.Quantity("replicas", func(t *topicRow) int { return t.Replicas }),
+}}
 
 func (r *request) topics() page {
-	p := topicsPage{Search: strings.TrimSpace(r.query.Get("q"))}
-	var shown []*image.Topic
-	total, skip := 0, r.skip()
+	return page{Title: "Topics", template: "topics", data: r.listTopics(topicList), Command: r.command("topics", "--describe")}
+}
+
+// listTopics asks for the sizes of all topics only if they decide the order.
+func (r *request) listTopics(l list[topicRow]) topicsPage {
+	p, census := topicsPage{Search: strings.TrimSpace(r.query.Get("q"))}, r.census()
+	var rows []topicRow
 	for t := range r.img.Topics.All() {
-		if !strings.Contains(t.Name, p.Search) || !r.mayTopic(acl.Describe, t.Name) {
-			continue
-		}
-		if total++; total > skip && len(shown) < inspect.PageSize {
-			shown = append(shown, t)
+		if strings.Contains(t.Name, p.Search) && r.mayTopic(acl.Describe, t.Name) {
+			rows = append(rows, newTopicRow(t, census))
 		}
 	}
-	p.Pager = r.pager(total)
-	p.Topics, p.Gaps = r.topicRows(shown)
-	return page{Title: "Topics", template: "topics", data: p, Command: r.command("topics", "--describe")}
-}
-
-func (r *request) topicRows(topics []*image.Topic) (rows []topicRow, missing []string) {
-	var names []string
-	for _, t := range topics {
-		names = append(names, t.Name)
+	p.Gaps = r.addRates(rows)
+	isBySize := l.isSortedBy(r, "size")
+	if isBySize {
+		p.Gaps = distinct(p.Gaps, r.addSizes(rows))
 	}
-	replies := inspect.Topics.AskAll(r.ctx, r.node, r.unfencedBrokers(), names)
-	for _, t := range topics {
-		row := topicRow{Name: t.Name, Health: valueOr(r.census().Topics[t.Name]), Size: -1, BytesIn: -1, BytesOut: -1}
-		if row.Health.Partitions = len(t.Partitions); len(t.Partitions) > 0 {
-			row.Replicas = len(t.Partitions[0].Replicas) - len(t.Partitions[0].AddingReplicas)
-		}
-		for _, reply := range replies {
-			if u, ok := reply.Value[t.Name]; ok {
-				addKnown(&row.Size, u.Size)
-				addKnown(&row.BytesIn, r.c.rates.of(meterKey{reply.Node, "in", t.Name}, u.BytesIn))
-				addKnown(&row.BytesOut, r.c.rates.of(meterKey{reply.Node, "out", t.Name}, u.BytesOut))
-			}
-		}
-		rows = append(rows, row)
+	shown := l.show(r, rows)
+	if !isBySize {
+		p.Gaps = distinct(p.Gaps, r.addSizes(shown.Entries))
 	}
-	return rows, gaps(replies)
+	p.Topics, p.Pager = shown.Entries, shown.Pager
+	return p
 }
 
-func addKnown(sum *int64, n int64) {
-	if n >= 0 {
-		*sum = max(*sum, 0) + n
-	}
-}
-
-type topicPage struct {
-	Topic      topicRow
-	ID         string
-	MinISR     int
-	MayRead    bool
-	Partitions []partitionRow
-	Producers  []producerRow
-	Settings   *settingsTable
-	Pager      pager
-	Gaps       []string
-}
-
-type partitionRow struct {
-	Index, Leader, LeaderEpoch    int32
-	State                         string
-	Replicas, ISR, ELR            []int32
-	LogStart, HighWatermark, Size int64
-}
-
-type producerRow struct {
-	Partition int32
-	replica.Producer
-}
-
-func (r *request) partitionRow(topic string, index int32, p *image.Partition, minISR int, leader *inspect.Replica) partitionRow {
-	state := r.census().StateOf(diagnosis.Partition{Topic: topic, Partition: index}, p, minISR)
-	row := partitionRow{index, p.Leader, p.LeaderEpoch, state, p.Replicas, p.ISR, p.ELR, -1, -1, -1}
-	if leader != nil {
-		row.LogStart, row.HighWatermark, row.Size = leader.LogStart, leader.HighWatermark, leader.Size
+func newTopicRow(t *image.Topic, census *diagnosis.Census) topicRow {
+	row := topicRow{Name: t.Name, Health: valueOr(census.Topics[t.Name]), topic: t}
+	row.Health.Partitions = len(t.Partitions)
+	if len(t.Partitions) > 0 {
+		row.Replicas = len(t.Partitions[0].Replicas) - len(t.Partitions[0].AddingReplicas)
 	}
 	return row
 }
 
-type replicaReplies []inspect.Reply[map[int32]*inspect.Replica]
-
-// leader returns the replica of the broker that leads by the image and by its own account, or nil.
-func (all replicaReplies) leader(index int32, p *image.Partition) *inspect.Replica {
-	for _, reply := range all {
-		if r := reply.Value[index]; reply.Node == p.Leader && r != nil && r.Leads {
-			return r
+// addSizes gives a topic an exact size only if each of its replicas is counted.
+func (r *request) addSizes(rows []topicRow) (missing []string) {
+	if len(rows) == 0 {
+		return nil
+	}
+	var names []string // none stands for all
+	if len(rows) <= inspect.PageSize {
+		for _, row := range rows {
+			names = append(names, row.Name)
 		}
 	}
-	return nil
-}
-
-func (r *request) topic(t *image.Topic) page {
-	rows, missing := r.topicRows([]*image.Topic{t})
-	p := topicPage{
-		Topic: rows[0], ID: t.ID.String(), MinISR: r.minISR(t.Name),
-		MayRead: r.mayTopic(acl.Read, t.Name), Pager: r.pager(len(t.Partitions)), Gaps: missing,
-	}
-	first := int32(r.skip())
-	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, r.unfencedBrokers(), inspect.Range{Topic: t.Name, First: first, Count: inspect.PageSize})
-	for index := first; index < first+inspect.PageSize && t.Partition(index) != nil; index++ {
-		leader := replies.leader(index, t.Partition(index))
-		p.Partitions = append(p.Partitions, r.partitionRow(t.Name, index, t.Partition(index), p.MinISR, leader))
-		p.Producers = append(p.Producers, r.producers(t.Name, index, leader)...)
-	}
-	slices.SortStableFunc(p.Producers, func(a, b producerRow) int { return int(min(b.TxnStart, 0) - min(a.TxnStart, 0)) }) // open ones first
-	p.Producers = p.Producers[:min(len(p.Producers), inspect.PageSize)]
-	if r.mayTopic(acl.DescribeConfigs, t.Name) {
-		p.Settings = r.settingsTable(r.node.Settings(r.ctx, image.ResourceTopic, t.Name))
-	}
-	return page{Title: t.Name, Parents: []link{{"Topics", "/topics"}}, template: "topic", data: p, Command: r.command("topics", "--describe", "--topic", t.Name)}
-}
-
-// producers needs Read, as DescribeProducers does.
-func (r *request) producers(topic string, index int32, leader *inspect.Replica) (rows []producerRow) {
-	if leader != nil && r.mayTopic(acl.Read, topic) {
-		for _, p := range leader.Producers {
-			rows = append(rows, producerRow{index, p})
+	replies := inspect.Topics.AskAll(r.ctx, r.node, r.unfencedBrokers(), names)
+	for i := range rows {
+		size, uncounted := int64(0), 0
+		for _, p := range rows[i].topic.Partitions {
+			uncounted += len(p.Replicas)
 		}
-	}
-	return rows
-}
-
-type recordsPage struct {
-	inspect.RecordPage
-	Older, Newer, Oldest, Newest string
-	Gaps                         []string
-}
-
-func (r *request) records(t *image.Topic, index int32) page {
-	at := inspect.Place{TopicPartition: replica.TopicPartition{Topic: t.Name, Partition: index}, Offset: -1}
-	var err error
-	if text := r.query.Get("offset"); text != "" {
-		if at.Offset, err = parseOffset(text); err != nil {
-			return failed(http.StatusBadRequest, "The offset must be a number that is not negative.")
+		for _, reply := range replies {
+			u := reply.Value[rows[i].Name]
+			size += u.Size
+			uncounted -= u.Logs
 		}
+		rows[i].Size = amount.Exactly(size).PartialIf(uncounted > 0)
 	}
-	p := recordsPage{Oldest: r.with("offset", "0"), Newest: r.with("offset", "")}
-	if leader := t.Partition(index).Leader; leader == image.NoLeader {
-		p.Gaps = []string{"The partition has no leader."}
-	} else if p.RecordPage, err = inspect.Records.Ask(r.ctx, r.node, leader, at); err != nil {
-		p.Gaps = []string{gap(leader, err)}
+	return gaps(replies)
+}
+
+// addRates gives a topic exact rates only if each unfenced broker with one of its replicas has a sample.
+func (r *request) addRates(rows []topicRow) (missing []string) {
+	replies := inspect.TopicRates.AskAll(r.ctx, r.node, r.unfencedBrokers(), struct{}{})
+	for i := range rows {
+		var sum inspect.ByteRates
+		isPartial := false
+		for _, reply := range replies {
+			rates := reply.Value.Topics[rows[i].Name]
+			sum.In += rates.In
+			sum.Out += rates.Out
+			isPartial = isPartial || (!reply.Value.IsKnown && hasReplicaOn(rows[i].topic, reply.Node))
+		}
+		rows[i].BytesIn, rows[i].BytesOut = amount.Exactly(sum.In).PartialIf(isPartial), amount.Exactly(sum.Out).PartialIf(isPartial)
 	}
-	if p.First > p.LogStart {
-		p.Older = r.with("offset", fmt.Sprint(max(p.First-inspect.RecordsPerPage, 0)))
-	}
-	if p.Next < p.HighWatermark {
-		p.Newer = r.with("offset", fmt.Sprint(p.Next))
-	}
-	from := p.First
-	if p.Remote > 0 && p.First == p.LogStart { // a consumer also reads what the page cannot show
-		from = min(max(at.Offset, p.LogStart-p.Remote), from)
-	}
-	return page{
-		Title: "Records", Still: true, template: "records", data: p,
-		Parents: []link{{"Topics", "/topics"}, {t.Name, "/topics/" + t.Name}, {fmt.Sprint("Partition ", index), fmt.Sprintf("/topics/%s/%d", t.Name, index)}},
-		Command: r.consumeCommand(t.Name, index, from),
-	}
+	return gaps(replies)
+}
+
+func hasReplicaOn(t *image.Topic, broker int32) bool {
+	return slices.ContainsFunc(t.Partitions, func(p *image.Partition) bool { return p.HasReplica(broker) })
 }

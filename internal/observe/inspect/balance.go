@@ -8,8 +8,11 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// Load describes how full a broker is, and the sizes of its replicas of up to PageSize partitions.
+// Load describes how full a broker is, and the sizes of its replicas of up to MaxSized partitions.
 var Load = defineOnBroker("load", (*Inspector).load)
+
+// MaxSized bounds the partitions of Load.
+const MaxSized = 5000
 
 // BrokerLoad is the result of Load. Sizes are bytes.
 type BrokerLoad struct {
@@ -18,8 +21,9 @@ type BrokerLoad struct {
 	Used, Total int64
 	Cordoned    bool    // all directories are
 	Sizes       []int64 // parallel to the argument; -1 without a log
-	// Relocations are the first PageSize moves between directories.
-	Relocations []Relocation
+	// Relocations are the first MaxSized moves between directories, and MoreRelocations counts the others.
+	Relocations     []Relocation
+	MoreRelocations int `json:",omitempty"`
 }
 
 // Relocation is a replica that is moving to another log directory.
@@ -38,7 +42,7 @@ func (i *Inspector) load(_ context.Context, partitions []replica.TopicPartition)
 			l.Used, l.Total = used, dir.Total
 		}
 	}
-	for _, tp := range firstPage(partitions) {
+	for _, tp := range partitions[:min(len(partitions), MaxSized)] {
 		size := int64(-1)
 		if log := logs.Log(tp); log != nil {
 			size = log.Size()
@@ -47,7 +51,11 @@ func (i *Inspector) load(_ context.Context, partitions []replica.TopicPartition)
 	}
 	i.n.Replicas().Each(func(p *replica.Partition) {
 		tp := p.Name()
-		if future, log := logs.Future(tp), logs.Log(tp); future != nil && log != nil && len(l.Relocations) < PageSize {
+		switch future, log := logs.Future(tp), logs.Log(tp); {
+		case future == nil || log == nil:
+		case len(l.Relocations) == MaxSized:
+			l.MoreRelocations++
+		default:
 			l.Relocations = append(l.Relocations, Relocation{tp, logs.PathOf(tp, false), logs.PathOf(tp, true), log.Size(), future.Size()})
 		}
 	})

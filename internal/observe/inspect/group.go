@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -17,22 +19,24 @@ import (
 )
 
 // Group describes a group on its coordinator. The result is nil if there is no such group.
-var Group = defineOnBroker("group", (*Inspector).group)
+var Group = defineOnBroker("sorted-group", (*Inspector).group).onOwnConnection()
 
-// GroupPage selects one page of a group's members and offsets.
+// GroupPage selects one page of a group's members, and one of its offsets.
 type GroupPage struct {
 	Viewer
-	ID   string
-	Skip int
+	ID               string
+	Members, Offsets Page
 }
 
 // GroupDetail is the result of Group.
 type GroupDetail struct {
 	Type, State, Assignor    string
 	Members                  []Member
-	Offsets                  []Position
+	Offsets                  []GroupOffset
 	MemberCount, OffsetCount int
-	Lag                      int64 // -1 if any part is unknown
+	GroupLag
+	// Progress is what `ottla health` knows of the group, or nil if that could not be found out.
+	Progress *condition.GroupProgress `json:",omitempty"`
 	// MembersHidden says that the viewer may not describe a topic of the group.
 	MembersHidden bool `json:",omitempty"`
 }
@@ -40,13 +44,24 @@ type GroupDetail struct {
 // Member is a member of a group.
 type Member struct {
 	ID, InstanceID, ClientID, Host string
+	Partitions                     int
 	Assignment                     []string
+}
+
+// MemberColumns are those of GroupDetail.Members.
+var MemberColumns = order.Columns[Member]{
+	order.Name("id", func(m *Member) string { return m.ID }),
+	order.Name("client", func(m *Member) string { return m.ClientID }),
+	order.Name("host", func(m *Member) string { return m.Host }),
+	order.Quantity("partitions", func(m *Member) int { return m.Partitions }),
+	order.Func("assignment", func(a, b *Member) int { return slices.Compare(a.Assignment, b.Assignment) }),
 }
 
 // partitionList prints the partitions of the topics that a viewer may describe.
 type partitionList struct {
-	access *rpc.Context
-	items  []string
+	access          *rpc.Context
+	items           []string
+	count, unlisted int // partitions
 }
 
 func (l *partitionList) addTopic(topic string, partitions []int32) {
@@ -57,10 +72,10 @@ func (l *partitionList) addTopic(topic string, partitions []int32) {
 
 func (l *partitionList) add(name string, partitions []int32) {
 	const maxItems, maxPartitions = 10, 32
+	l.count += len(partitions)
 	switch {
 	case len(l.items) == maxItems:
-		l.items = append(l.items, "…")
-	case len(l.items) > maxItems:
+		l.unlisted += len(partitions)
 	case len(partitions) > maxPartitions:
 		l.items = append(l.items, fmt.Sprintf("%s: %d partitions", Clip(name), len(partitions)))
 	default:
@@ -68,19 +83,30 @@ func (l *partitionList) add(name string, partitions []int32) {
 	}
 }
 
+func (l *partitionList) lines() []string {
+	if l.unlisted > 0 {
+		return append(l.items, fmt.Sprintf("and %d more", l.unlisted))
+	}
+	return l.items
+}
+
 // groupDescriber tries the describe API of each group type.
 type groupDescriber struct {
 	*Inspector
 	GroupPage
-	out GroupDetail
+	out    GroupDetail
+	owners map[replica.TopicPartition][]int // indexes into out.Members
 }
 
 func (i *Inspector) group(ctx context.Context, page GroupPage) (*GroupDetail, error) {
-	d := &groupDescriber{Inspector: i, GroupPage: page}
+	d := &groupDescriber{Inspector: i, GroupPage: page, owners: map[replica.TopicPartition][]int{}}
 	for _, describe := range []func(context.Context) error{d.classic, d.consumer, d.share, d.streams} {
 		switch err := describe(ctx); {
 		case err == nil:
-			return &d.out, d.offsets(ctx)
+			err = d.offsets(ctx)
+			d.out.MemberCount = len(d.out.Members)
+			d.out.Members = PageOf(MemberColumns, d.out.Members, page.Members)
+			return &d.out, err
 		case !errors.Is(err, kerr.GroupIdNotFound) && !errors.Is(err, kerr.UnsupportedVersion):
 			return nil, err
 		}
@@ -93,18 +119,30 @@ func (i *Inspector) group(ctx context.Context, page GroupPage) (*GroupDetail, er
 func (d *groupDescriber) requireTopic(name string) {
 	if !d.out.MembersHidden && !d.Context(d.Viewer).May(acl.Describe, acl.ResourceTopic, name) {
 		d.out = GroupDetail{Type: d.out.Type, State: d.out.State, MembersHidden: true}
+		clear(d.owners)
 	}
 }
 
-// member counts a member, and adds it if it is on the page.
+// member adds a member, whose partitions assign lists.
 func (d *groupDescriber) member(id string, instance *string, client, host string, assign func(*partitionList)) {
 	if d.out.MembersHidden {
 		return
 	}
-	if d.out.MemberCount++; d.out.MemberCount > d.Skip && len(d.out.Members) < PageSize {
-		list := partitionList{access: d.Context(d.Viewer)}
-		assign(&list)
-		d.out.Members = append(d.out.Members, Member{Clip(id), Clip(deref(instance)), Clip(client), host, list.items})
+	list := partitionList{access: d.Context(d.Viewer)}
+	assign(&list)
+	d.out.Members = append(d.out.Members, Member{Clip(id), Clip(deref(instance)), Clip(client), host, list.count, list.lines()})
+}
+
+// assign gives partitions to the member that is being added.
+func (d *groupDescriber) assign(l *partitionList, topic string, partitions []int32) {
+	l.addTopic(topic, partitions)
+	d.noteOwner(topic, partitions)
+}
+
+func (d *groupDescriber) noteOwner(topic string, partitions []int32) {
+	for _, index := range partitions {
+		name := replica.TopicPartition{Topic: topic, Partition: index}
+		d.owners[name] = append(d.owners[name], len(d.out.Members))
 	}
 }
 
@@ -121,7 +159,7 @@ func (d *groupDescriber) classic(ctx context.Context) error {
 			const version = 2
 			if b := m.MemberAssignment; g.ProtocolType == "consumer" && len(b) > version && a.Decode(wire.NewDecoder(b[version:]), 0) == nil {
 				for _, t := range a.AssignedPartitions {
-					l.addTopic(t.Topic, t.Partitions)
+					d.assign(l, t.Topic, t.Partitions)
 				}
 			}
 		})
@@ -142,7 +180,7 @@ func (d *groupDescriber) consumer(ctx context.Context) error {
 		}
 		d.member(m.MemberId, m.InstanceId, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.TopicPartitions {
-				l.addTopic(t.TopicName, t.Partitions)
+				d.assign(l, t.TopicName, t.Partitions)
 			}
 		})
 	}
@@ -162,7 +200,7 @@ func (d *groupDescriber) share(ctx context.Context) error {
 		}
 		d.member(m.MemberId, nil, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.TopicPartitions {
-				l.addTopic(t.TopicName, t.Partitions)
+				d.assign(l, t.TopicName, t.Partitions)
 			}
 		})
 	}
@@ -176,7 +214,12 @@ func (d *groupDescriber) streams(ctx context.Context) error {
 	}
 	g := &resp.Groups[0]
 	d.out = GroupDetail{Type: "streams", State: g.GroupState, Assignor: deref(g.AssignorName)}
+	inputs := map[string][]string{} // by subtopology
 	for _, s := range cmp.Or(g.Topology, new(protocol.StreamsGroupDescribeResponseTopology)).Subtopologies {
+		inputs[s.SubtopologyId] = slices.Clone(s.SourceTopics)
+		for _, t := range s.RepartitionSourceTopics {
+			inputs[s.SubtopologyId] = append(inputs[s.SubtopologyId], t.Name)
+		}
 		for _, name := range slices.Concat(s.SourceTopics, s.RepartitionSinkTopics) {
 			d.requireTopic(name)
 		}
@@ -188,6 +231,9 @@ func (d *groupDescriber) streams(ctx context.Context) error {
 		d.member(m.MemberId, m.InstanceId, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.ActiveTasks {
 				l.add("active tasks of "+t.SubtopologyId, t.Partitions)
+				for _, topic := range inputs[t.SubtopologyId] {
+					d.noteOwner(topic, t.Partitions)
+				}
 			}
 			for _, t := range m.Assignment.StandbyTasks {
 				l.add("standby tasks of "+t.SubtopologyId, t.Partitions)
@@ -195,33 +241,4 @@ func (d *groupDescriber) streams(ctx context.Context) error {
 		})
 	}
 	return kerr.FromCode(g.ErrorCode)
-}
-
-func (d *groupDescriber) offsets(ctx context.Context) (err error) {
-	var all []Position
-	if d.out.Type == "share" {
-		all, err = d.sharePositions(ctx)
-	} else {
-		all, err = d.Positions(ctx, []string{d.ID})
-	}
-	all = d.visible(d.Viewer, all)
-	for _, p := range all {
-		d.out.Lag = addLag(d.out.Lag, p.Lag)
-	}
-	d.out.OffsetCount, d.out.Offsets = len(all), firstPage(all[min(max(d.Skip, 0), len(all)):])
-	return err
-}
-
-func (d *groupDescriber) sharePositions(ctx context.Context) (all []Position, _ error) {
-	req := &protocol.DescribeShareGroupOffsetsRequest{Groups: []protocol.DescribeShareGroupOffsetsRequestGroup{{GroupId: d.ID}}}
-	resp, err := handle(ctx, d.n.Groups().DescribeShareGroupOffsets, 1, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range resp.Groups[0].Topics {
-		for _, p := range t.Partitions {
-			all = append(all, Position{d.ID, replica.TopicPartition{Topic: t.TopicName, Partition: p.PartitionIndex}, p.StartOffset, -1, p.Lag})
-		}
-	}
-	return all, kerr.FromCode(resp.Groups[0].ErrorCode)
 }

@@ -31,6 +31,8 @@ type Inspector struct {
 	slots map[string]chan struct{} // by query
 	tails tails
 
+	sampler sampler
+
 	mu     sync.Mutex
 	peers  map[peerKey]*peer
 	closed bool
@@ -43,6 +45,7 @@ func Attach(n *node.Node) *Inspector {
 		i.slots[name] = make(chan struct{}, maxRunning)
 	}
 	i.slots[searchStep.name] = make(chan struct{}, 1) // all searches together get one CPU
+	i.sampler.start(n)
 	n.Server().OnInspect(i.serve)
 	n.Server().OnReport(i.serveReport)
 	return i

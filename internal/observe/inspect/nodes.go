@@ -126,13 +126,13 @@ func (i *Inspector) broker(ctx context.Context, _ struct{}) (BrokerDetail, error
 		}
 	}
 	slices.SortFunc(d.Clients, func(a, b Client) int {
-		return cmp.Or(strings.Compare(a.Listener, b.Listener), strings.Compare(a.Software, b.Software), compareVersions(a.Version, b.Version))
+		return cmp.Or(strings.Compare(a.Listener, b.Listener), strings.Compare(a.Software, b.Software), CompareVersions(a.Version, b.Version))
 	})
 	return d, nil
 }
 
-// compareVersions puts 0.9.0 before 0.10.0.
-func compareVersions(a, b string) int {
+// CompareVersions puts 0.9.0 before 0.10.0.
+func CompareVersions(a, b string) int {
 	return slices.CompareFunc(strings.Split(a, "."), strings.Split(b, "."), func(x, y string) int {
 		return cmp.Or(cmp.Compare(leadingDigits(x), leadingDigits(y)), strings.Compare(x, y))
 	})
@@ -188,6 +188,7 @@ var Follower = defineOnBroker("follower", (*Inspector).follower)
 // Copying is the result of Follower.
 type Copying struct {
 	Partitions int
+	Located    int   // the partitions in which the leader knows the follower's position
 	Lag        int64 // offsets
 	Position   int64 // the sum of the follower's log end offsets
 }
@@ -201,6 +202,7 @@ func (i *Inspector) follower(_ context.Context, id int32) (c Copying, _ error) {
 				continue
 			}
 			if c.Partitions++; f.LogEnd >= 0 {
+				c.Located++
 				c.Lag, c.Position = c.Lag+s.LogEnd-f.LogEnd, c.Position+f.LogEnd
 			}
 		}

@@ -1,34 +1,39 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// Topics sums up a broker's replicas of up to PageSize topics.
+// Topics sums up a broker's replicas of up to PageSize topics, or without names those of all topics.
 var Topics = defineOnBroker("topics", (*Inspector).topics)
 
 // TopicUsage is the share of one broker in a topic.
-type TopicUsage struct{ Size, BytesIn, BytesOut int64 }
+type TopicUsage struct {
+	Size int64
+	Logs int // the replicas that Size includes
+	// The consoles of earlier releases derive their rates from these totals, which only named topics have.
+	BytesIn, BytesOut int64 `json:",omitempty"`
+}
 
 func (i *Inspector) topics(_ context.Context, names []string) (map[string]TopicUsage, error) {
-	usage := map[string]TopicUsage{}
+	usage, topics := map[string]TopicUsage{}, i.n.Image().Topics
+	if len(names) == 0 {
+		for t := range topics.All() {
+			if u, _ := i.sizeOf(t); u.Logs > 0 {
+				usage[t.Name] = u
+			}
+		}
+	}
 	for _, name := range firstPage(names) {
-		t := i.n.Image().Topics.ByName(name)
+		t := topics.ByName(name)
 		if t == nil {
 			continue
 		}
-		var u TopicUsage
-		var traffic *replica.TopicTraffic
-		for index := range t.Partitions {
-			if p, log := i.replica(name, int32(index)); log != nil {
-				u.Size, traffic = u.Size+log.Size(), p.Traffic()
-			}
-		}
+		u, traffic := i.sizeOf(t)
 		if traffic != nil {
 			u.BytesIn = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesIn.Load() })
 			u.BytesOut = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesOut.Load() })
@@ -36,6 +41,57 @@ func (i *Inspector) topics(_ context.Context, names []string) (map[string]TopicU
 		usage[name] = u
 	}
 	return usage, nil
+}
+
+func (i *Inspector) sizeOf(t *image.Topic) (u TopicUsage, traffic *replica.TopicTraffic) {
+	for index, state := range t.Partitions {
+		if !state.HasReplica(i.n.ID()) {
+			continue
+		}
+		if p, log := i.replica(t.Name, int32(index)); log != nil {
+			u.Size += log.Size()
+			u.Logs++
+			traffic = p.Traffic()
+		}
+	}
+	return u, traffic
+}
+
+// Extents describes the logs that a broker leads among some partitions, by index.
+var Extents = defineOnBroker("extents", (*Inspector).extents)
+
+// Partitions are up to PageSize partitions of a topic, or without indexes all of them.
+type Partitions struct {
+	Topic   string
+	Indexes []int32
+}
+
+// Extent is the committed offsets and the local size of a leader's log.
+type Extent struct{ LogStart, HighWatermark, Size int64 }
+
+func (i *Inspector) extents(_ context.Context, of Partitions) (map[int32]Extent, error) {
+	all := map[int32]Extent{}
+	for index, log := range i.ledLogs(of) {
+		all[index] = Extent{log.StartOffset(), log.HighWatermark(), log.Size()}
+	}
+	return all, nil
+}
+
+// ledLogs returns the logs of those partitions that the broker leads.
+func (i *Inspector) ledLogs(of Partitions) map[int32]replica.Log {
+	indexes := firstPage(of.Indexes)
+	if t := i.n.Image().Topics.ByName(of.Topic); t != nil && len(indexes) == 0 {
+		for index := range t.Partitions {
+			indexes = append(indexes, int32(index))
+		}
+	}
+	logs := map[int32]replica.Log{}
+	for _, index := range indexes {
+		if log, err := i.leaderLog(of.Topic, index); err == nil {
+			logs[index] = log
+		}
+	}
+	return logs
 }
 
 func firstPage[T any](all []T) []T { return all[:min(len(all), PageSize)] }
@@ -64,7 +120,8 @@ type Replica struct {
 	Size int64
 	// Epochs are the latest leader epochs, newest first. Only a Range of one partition has them.
 	Epochs []Epoch
-	// Producers are those with an open transaction, then the most recent. Only leaders have them.
+	// Producers are those with an open transaction, then the most recent. Only leaders have them, and only the consoles of
+	// earlier releases read them.
 	Producers []replica.Producer
 }
 
@@ -113,35 +170,4 @@ func epochs(log replica.Log, logStart, end int64) (chain []Epoch) {
 		epoch, end = before, start
 	}
 	return chain
-}
-
-// Held lists the partitions led by a broker whose last stable offset is furthest behind. It has
-// only topics that the viewer may read, as DescribeProducers does.
-var Held = defineOnBroker("held", (*Inspector).held)
-
-// HeldPartition is a partition with the open transaction that holds its last stable offset back.
-type HeldPartition struct {
-	replica.TopicPartition
-	LastStable, Behind int64
-	Producer           replica.Producer
-}
-
-func (i *Inspector) held(_ context.Context, v Viewer) (all []HeldPartition, _ error) {
-	access := i.Context(v)
-	var s replica.Status
-	i.n.Replicas().Each(func(p *replica.Partition) {
-		if p.Describe(&s, 0); s.Leads && s.LastStable < s.HighWatermark && access.May(acl.Read, acl.ResourceTopic, p.Topic) {
-			all = append(all, HeldPartition{p.Name(), s.LastStable, s.HighWatermark - s.LastStable, replica.Producer{TxnStart: -1}})
-		}
-	})
-	slices.SortStableFunc(all, func(a, b HeldPartition) int { return cmp.Compare(b.Behind, a.Behind) })
-	all = firstPage(all)
-	for k, h := range all {
-		if _, log := i.replica(h.Topic, h.Partition); log != nil {
-			if list := log.OpenTransactions(); len(list) > 0 {
-				all[k].Producer = list[0]
-			}
-		}
-	}
-	return slices.DeleteFunc(all, func(h HeldPartition) bool { return h.Producer.TxnStart < 0 }), nil
 }

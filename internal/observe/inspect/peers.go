@@ -106,8 +106,9 @@ func (i *Inspector) peer(node int32, api int16, lane string) (*peer, error) {
 	return i.peers[key], nil
 }
 
-// Close closes the connections to other nodes.
+// Close ends the sampling, and closes the connections to other nodes.
 func (i *Inspector) Close() {
+	i.sampler.stop()
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.closed = true

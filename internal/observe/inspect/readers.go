@@ -5,19 +5,26 @@ import (
 	"context"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/metadata/acl"
+	"github.com/ottla-io/ottla/internal/observe/amount"
+	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // Readers lists a coordinator's groups that have an offset in the partition of Filter.Record.
-var Readers = defineOnBroker("readers", (*Inspector).readers)
+var Readers = defineOnBroker("sorted-readers", (*Inspector).readers)
 
 // Reader is a group's progress relative to a record.
 type Reader struct {
 	Group  string
-	Offset int64 // the committed offset, or a share group's start offset
+	Offset amount.Count // the committed offset, or a share group's start offset
 	Passed bool
 	Error  string `json:",omitempty"` // why the offset is unknown
+}
+
+// ReaderColumns are those of Readers.
+var ReaderColumns = order.Columns[Reader]{
+	order.Name("group", func(r *Reader) string { return r.Group }),
+	order.Amount("offset", func(r *Reader) amount.Count { return r.Offset }),
 }
 
 // readerList collects the readers of a record.
@@ -27,7 +34,7 @@ type readerList struct {
 }
 
 func (i *Inspector) readers(ctx context.Context, f Filter) (l Listing[Reader], _ error) {
-	groups, err := Await(ctx, i.n.Groups().Summaries)
+	groups, err := i.matchingGroups(ctx, f)
 	if err != nil {
 		return l, err
 	}
@@ -46,16 +53,14 @@ func (i *Inspector) readers(ctx context.Context, f Filter) (l Listing[Reader], _
 	if err := list.addShared(ctx, i, sharing); err != nil {
 		return l, err
 	}
-	l.Entries, l.Total = pageOf(i, f, acl.ResourceGroup, list.all, func(r Reader) string { return r.Group })
-	l.Loading = i.n.Groups().Stats().Loading
-	return l, nil
+	return listingOf(ReaderColumns, list.all, f.Page, i.n.Groups().Stats()), nil
 }
 
 func (l *readerList) add(group string, offset int64, errorCode int16) {
 	if err := kerr.FromCode(errorCode); err != nil {
-		l.all = append(l.all, Reader{Group: group, Offset: -1, Error: err.Error()})
+		l.all = append(l.all, Reader{Group: group, Error: err.Error()})
 	} else if offset >= 0 {
-		l.all = append(l.all, Reader{Group: group, Offset: offset, Passed: offset > l.at.Offset})
+		l.all = append(l.all, Reader{Group: group, Offset: amount.Exactly(offset), Passed: offset > l.at.Offset})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/observe/search"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
@@ -25,7 +26,14 @@ const (
 // Records reads committed records from a replica's local log.
 var Records = defineOnBroker("records", (*Inspector).records)
 
-// Place is an offset in a partition. For Records, a negative offset means the last page.
+// RecordRange selects the page that starts at Offset, or the last page if that is negative. With Before, it selects the
+// page that ends below that offset, and Offset is an estimate of its start for the nodes of earlier releases.
+type RecordRange struct {
+	Place
+	Before int64 `json:",omitempty"`
+}
+
+// Place is an offset in a partition.
 type Place struct {
 	replica.TopicPartition
 	Offset int64
@@ -80,24 +88,31 @@ func Clip(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "…"
 }
 
-func (i *Inspector) records(ctx context.Context, at Place) (RecordPage, error) {
+func (i *Inspector) records(ctx context.Context, at RecordRange) (RecordPage, error) {
 	_, log := i.replica(at.Topic, at.Partition)
 	if log == nil {
 		return RecordPage{}, kerr.NotLeaderOrFollower
 	}
 	p := RecordPage{LogStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark()}
 	p.Remote = max(p.LogStart-log.StartOffset(), 0)
-	if at.Offset < 0 {
-		at.Offset = p.HighWatermark - RecordsPerPage
+	end := p.HighWatermark
+	if at.Before > 0 {
+		end = min(end, at.Before)
 	}
-	p.First = max(min(at.Offset, p.HighWatermark), p.LogStart)
+	if at.Offset < 0 || at.Before > 0 {
+		var err error
+		if at.Offset, err = search.StartBefore(log, end, RecordsPerPage); err != nil {
+			return p, err
+		}
+	}
+	p.First = max(min(at.Offset, end), p.LogStart)
 	p.Next = p.First
-	for read := 0; p.Next < p.HighWatermark && len(p.Records) < RecordsPerPage && read < maxBatch && ctx.Err() == nil; {
+	for read := 0; p.Next < end && len(p.Records) < RecordsPerPage && read < maxBatch && ctx.Err() == nil; {
 		batch, size, err := readBatch(log, p.Next, maxBatch)
 		if err != nil || batch == nil {
 			return p, err
 		}
-		read += len(batch) + p.add(batch, size, aborted(log, batch))
+		read += len(batch) + p.add(batch, size, end, aborted(log, batch))
 	}
 	return p, nil
 }
@@ -135,8 +150,8 @@ func aborted(log replica.Log, b record.Batch) bool {
 	return false
 }
 
-// add takes records of a batch until the page is full, and returns the bytes that it decompressed.
-func (p *RecordPage) add(b record.Batch, size int, aborted bool) (decompressed int) {
+// add takes records of a batch until the page is full or has reached end, and returns the bytes that it decompressed.
+func (p *RecordPage) add(b record.Batch, size int, end int64, aborted bool) (decompressed int) {
 	skip := func(why string) {
 		p.Records = append(p.Records, Record{Offset: p.Next, Timestamp: b.MaxTimestamp(), Note: fmt.Sprintf("The batch of %d bytes up to offset %d %s", size, b.LastOffset(), why)})
 		p.Next = b.NextOffset()
@@ -154,7 +169,7 @@ func (p *RecordPage) add(b record.Batch, size int, aborted bool) (decompressed i
 		if b.Compression() != record.None {
 			decompressed += len(r.Key) + len(r.Value)
 		}
-		if len(p.Records) == RecordsPerPage {
+		if len(p.Records) == RecordsPerPage || r.Offset >= end {
 			return decompressed
 		}
 		if r.Offset >= p.Next {

@@ -117,5 +117,5 @@ var Pages = map[string]string{
 	"overview": "/", "problems": "/problems", "quorum": "/quorum", "metadata-log": "/metadata-log", "brokers": "/brokers", "broker": "/brokers/2",
 	"topics": "/topics", "topic": "/topics/orders", "partition": "/topics/orders/0", "records": "/topics/reviews/0/records",
 	"groups": "/groups", "group": "/group?id=billing", "transactions": "/transactions", "lab": "/lab", "balance": "/balance",
-	"mirrors": "/mirrors", "record-list": "/topics/orders/records",
+	"mirrors": "/mirrors", "record-list": "/topics/orders/records", "search": "/search?q=i",
 }

@@ -61,7 +61,9 @@ async function refresh() {
   if (response.status === 401) return location.reload();
   const next = new DOMParser().parseFromString(await response.text(), "text/html").getElementById("app");
   if (!next) throw new Error(response.statusText);
-  if (!paused) morph(app, next);
+  if (paused) return;
+  morph(app, next);
+  document.dispatchEvent(new Event("refreshed"));
 }
 
 async function poll() {
@@ -80,9 +82,18 @@ async function poll() {
   setTimeout(poll, interval);
 }
 
+// The second click of a double click would act on a node whose state the first has changed.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("form[method=post] button")) event.preventDefault();
+});
+
+const liveURL = location.href;
 document.addEventListener("click", ({ target }) => {
   if (target.id !== "pause") return;
   paused = !paused;
+  // Back and a reload return to the records that were paused.
+  const pinned = document.querySelector("[data-pinned]")?.dataset.pinned;
+  if (pinned) history.replaceState(null, "", paused ? pinned : liveURL);
   target.setAttribute("aria-pressed", paused);
   target.textContent = paused ? "Paused" : "Live";
 });
@@ -90,7 +101,7 @@ document.addEventListener("click", ({ target }) => {
 let previousKey;
 document.addEventListener("keydown", (event) => {
   if (event.target.matches("input") || event.ctrlKey || event.metaKey || event.altKey) return;
-  const search = document.querySelector("input[type=search]");
+  const search = document.querySelector("main input[type=search]") ?? document.querySelector("input[type=search]");
   if (event.key === "/" && search) {
     event.preventDefault();
     search.focus();

@@ -1,0 +1,130 @@
+package samples
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/observe/amount"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+const (
+	// Interval is the time that a sample covers.
+	Interval = 10 * time.Second
+	// Kept is the number of samples in a ring.
+	Kept = int(time.Hour / Interval)
+	// MaxTopics is the number of topics that a sample keeps: those with the most bytes.
+	MaxTopics = 250
+)
+
+// Traffic counts what clients have written and read.
+type Traffic struct {
+	RecordsIn, BytesIn, RecordsOut, BytesOut int64 `json:",omitempty"`
+}
+
+// Minus returns what was counted since an earlier reading.
+func (t Traffic) Minus(earlier Traffic) Traffic {
+	return Traffic{t.RecordsIn - earlier.RecordsIn, t.BytesIn - earlier.BytesIn, t.RecordsOut - earlier.RecordsOut, t.BytesOut - earlier.BytesOut}
+}
+
+// TopicTraffic is the traffic of one topic.
+type TopicTraffic struct {
+	ID uuid.UUID
+	Traffic
+}
+
+// Sample is what a node has seen in one interval.
+type Sample struct {
+	// Age is the time since the interval's end, which needs no common clock. Read sets it.
+	Age time.Duration
+	// Elapsed is the time in which the traffic was counted. It differs from Interval if a timer was late.
+	Elapsed time.Duration
+	Traffic
+	// IsTopicUnknown is set in the sample of one topic that may have been busy, but not among the first MaxTopics.
+	IsTopicUnknown bool  `json:",omitempty"`
+	ReplicatedIn   int64 `json:",omitempty"` // bytes
+	// The times of Produce requests. They are unknown if there was none.
+	WriteMedian, WriteP99 amount.Of[time.Duration] `json:",omitzero"`
+
+	// Serving counts the brokers that were unfenced at the interval's start or end. IsServing says whether this node was one.
+	Serving   int
+	IsServing bool `json:",omitempty"`
+	// Partitions is nil if the node knew of no active controller, so that its metadata may have been stale.
+	Partitions *Partitions `json:",omitempty"`
+}
+
+// PerSecond turns one of the sample's counts into a rate.
+func (s *Sample) PerSecond(count int64) float64 { return float64(count) / s.Elapsed.Seconds() }
+
+// Partitions counts the cluster's unhealthy partitions, as of a metadata offset.
+type Partitions struct {
+	Offset                   int64
+	Offline, UnderReplicated int64 `json:",omitempty"` // the latter with those under min ISR
+	OutOfSync                int64 `json:",omitempty"` // of this node's own replicas
+}
+
+// Ring has the samples of one node. Any goroutine may use it, and the zero value is empty.
+type Ring struct {
+	mu      sync.Mutex
+	entries []entry        // the oldest first
+	busy    []TopicTraffic // all topics of the newest sample
+}
+
+type entry struct {
+	Sample
+	end    time.Duration // on the node's monotonic clock
+	topics []TopicTraffic
+	isCut  bool
+}
+
+// Add appends the sample of the interval that has ended at a time, with the topics that had traffic. It keeps that slice.
+func (r *Ring) Add(end time.Duration, s Sample, busy []TopicTraffic) {
+	slices.SortFunc(busy, func(a, b TopicTraffic) int { return cmp.Compare(b.BytesIn+b.BytesOut, a.BytesIn+a.BytesOut) })
+	e := entry{Sample: s, end: end, topics: slices.Clone(busy[:min(len(busy), MaxTopics)]), isCut: len(busy) > MaxTopics}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.entries) == Kept {
+		r.entries = slices.Delete(r.entries, 0, 1)
+	}
+	r.entries = append(r.entries, e)
+	r.busy = busy
+}
+
+// Read returns the samples, the oldest first. With the id of a topic, they have only that topic's traffic.
+func (r *Ring) Read(now time.Duration, topic uuid.UUID) []Sample {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := make([]Sample, len(r.entries))
+	for i, e := range r.entries {
+		all[i] = e.Sample
+		if topic != uuid.Zero {
+			all[i] = e.of(topic)
+		}
+		all[i].Age = now - e.end
+	}
+	return all
+}
+
+func (e *entry) of(topic uuid.UUID) Sample {
+	s := Sample{Elapsed: e.Elapsed, Serving: e.Serving, IsServing: e.IsServing, IsTopicUnknown: e.isCut}
+	if at := slices.IndexFunc(e.topics, func(t TopicTraffic) bool { return t.ID == topic }); at >= 0 {
+		s.Traffic, s.IsTopicUnknown = e.topics[at].Traffic, false
+	}
+	return s
+}
+
+// Newest returns the latest sample with all its topics, which must not be changed. It fails if that sample is out of date.
+func (r *Ring) Newest(now time.Duration) (_ Sample, busy []TopicTraffic, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.entries) == 0 {
+		return Sample{}, nil, false
+	}
+	e := r.entries[len(r.entries)-1]
+	if now-e.end > 2*Interval {
+		return Sample{}, nil, false
+	}
+	return e.Sample, r.busy, true
+}
