@@ -131,6 +131,7 @@ func TestACLsOverTLS(t *testing.T) {
 	for _, path := range []string{"/topics", "/groups", "/group?id=billing", "/transactions", "/topics/orders"} {
 		dev.lacks(path, "payroll", "Configuration", `id="producers"`)
 	}
+	dev.await("/topics/orders", "User:dev needs Describe on the cluster", "without DescribeConfigs")
 	dev.await("/transactions", "orders-0", "hidden without Read")
 	for _, path := range []string{
 		"/overview.json", "/quorum", "/problems", "/metadata-log", "/brokers", "/brokers/1", "/balance", "/mirrors", "/lab", "/group?id=payroll",

@@ -56,8 +56,9 @@ func TestPages(t *testing.T) {
 		}
 	}
 	tool(t, c, "configs", "--alter", "--broker-defaults", "--add-config", "ottla.topic.protected.regex=pay.*")
-	v.await("/topics/payments", "<b>protected <small>by <code><bdi>pay.*")
-	v.await("/topics/orders", "not protected", ">billing<")
+	v.await("/topics/payments", `regex=pay.*">protected<`)
+	v.await("/topics/orders", "not protected", `href="/group?id=billing"`)
+	v.await("/topics/orders?format=json", `"ID":"billing","Address":"127.0.0.1","Does":"reads"`, `"ID":"kgo","Address":"127.0.0.1","Does":"writes"`)
 	// A time names its whole minute, in which the controller's first record lies.
 	first := data[struct{ Committed []struct{ Time int64 } }](v, "/metadata-log.json?to=0").Committed[0]
 	minute := url.QueryEscape(time.UnixMilli(first.Time).UTC().Format("2006-01-02 15:04"))
@@ -243,5 +244,5 @@ func TestFaults(t *testing.T) {
 	}
 	v.lab("kill", 1)
 	v.lab("freeze", 2)
-	v.await("/lab", `value="thaw">`)
+	v.await("/lab", `value="thaw"`)
 }

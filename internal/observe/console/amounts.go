@@ -40,6 +40,9 @@ func timeOf(d amount.Of[time.Duration]) template.HTML {
 	if !d.IsKnown() {
 		return unknown
 	}
+	if !d.IsExact() && d.Value() > 2*time.Minute { // it is printed in minutes, and must stay a lower bound
+		d = amount.AtLeast(d.Value().Truncate(time.Minute))
+	}
 	return amountHTML(duration)(d)
 }
 

@@ -92,11 +92,14 @@ func TestAReturningVoterIsNoPartOfTheNextElection(t *testing.T) {
 	step := func(ms int64, epoch int32, state string, leader int32) raft.Step {
 		return raft.Step{Time: ms * 1000, Epoch: epoch, State: state, Leader: leader}
 	}
+	refusal := step(16_990, 2, "Leader", 2)
+	refusal.Ballot = &raft.Ballot{Candidate: 1, PreVote: true}
 	s := &snapshot{Voters: []int32{1, 2, 3}, history: map[int32]history{
 		1: {steps: []raft.Step{
-			step(0, 1, "Leader", 1), step(13_000, 1, "Resigned", 1), step(14_500, 1, "Prospective", -1), step(17_000, 2, "Follower", 2), step(21_030, 3, "Follower", 3),
+			step(0, 1, "Leader", 1), step(13_000, 1, "Resigned", 1), step(13_200, 2, "Unattached", -1), step(14_500, 2, "Prospective", -1),
+			step(17_000, 2, "Follower", 2), step(21_030, 3, "Follower", 3),
 		}},
-		2: {steps: []raft.Step{step(12_000, 1, "Prospective", 1), step(12_020, 2, "Leader", 2), step(21_000, 2, "Resigned", 2)}},
+		2: {steps: []raft.Step{step(12_000, 1, "Prospective", 1), step(12_020, 2, "Leader", 2), refusal, step(21_000, 2, "Resigned", 2)}},
 		3: {steps: []raft.Step{step(12_021, 2, "Follower", 2), step(21_010, 2, "Prospective", 2), step(21_025, 3, "Leader", 3)}},
 	}}
 	all, _ := s.elections(0, 3)

@@ -104,7 +104,9 @@ func (p *groupPage) setGroup(r *request, g *inspect.GroupDetail) {
 	}
 	p.Trouble = troubleOf(*g.Progress)
 	if p.Trouble != "" {
-		p.Evidence = sentences(diagnosis.GroupHistory(*g.Progress))
+		worst := *g.Progress
+		worst.Backlogs = worst.Backlogs[:min(len(worst.Backlogs), 1)] // the table has the others
+		p.Evidence = sentences(diagnosis.GroupHistory(worst))
 	}
 }
 

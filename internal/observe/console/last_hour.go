@@ -60,7 +60,7 @@ func (r *request) clusterHour() *lastHour {
 	h := r.lastHour(scope{})
 	h.addTraffic(scope{})
 	h.addLatency(scope{}, "Write latency of the slowest broker")
-	h.Charts = append(h.Charts, newChart("unhealthy", "Unhealthy partitions", decimal).
+	h.Charts = append(h.Charts, newChart("unhealthy", "Under-replicated and offline partitions", decimal).
 		add("Under-replicated", "warn", h.Intervals, countOf(func(p *samples.Partitions) int64 { return p.UnderReplicated })).
 		add("Offline", "bad", h.Intervals, countOf(func(p *samples.Partitions) int64 { return p.Offline })))
 	return h

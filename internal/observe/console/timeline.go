@@ -124,7 +124,9 @@ func startsElection(s voterStep, won int32) bool {
 func hasSettled(steps []voterStep, won int32) bool {
 	latest := map[int32]voterStep{}
 	for _, s := range steps {
-		latest[s.voter] = s
+		if s.Ballot == nil {
+			latest[s.voter] = s
+		}
 	}
 	for _, s := range latest {
 		if s.Epoch >= won && s.State != "Follower" {

@@ -21,6 +21,7 @@ type topicPage struct {
 	LastHour   *lastHour
 	Partitions []partitionRow
 	Pager      pager
+	Clients    *topicClients
 	Groups     groupListing
 	Producers  *listing[inspect.Producer] // nil without Read
 	Settings   *settingsTable
@@ -73,7 +74,7 @@ func (r *request) topic(t *image.Topic) page {
 	missing := distinct(r.addSizes(rows), r.addRates(rows))
 	p := topicPage{
 		Topic: rows[0], ID: t.ID.String(), MinISR: r.minISR(t.Name), MayRead: r.mayTopic(acl.Read, t.Name), Protection: r.protection(t.Name),
-		LastHour: r.topicHour(t), Producers: r.producers(t),
+		LastHour: r.topicHour(t), Clients: r.clients(t), Producers: r.producers(t),
 		Groups: r.listGroups(topicGroupList, inspect.Filter{Of: inspect.Partitions{Topic: t.Name}}),
 	}
 	p.Gaps = distinct(missing, r.listPartitions(&p, t))

@@ -103,7 +103,7 @@ func (b tab) await(selector string, parts ...string) (text string) {
 // press clicks a button of the lab page.
 func (b tab) press(action, node, state string) {
 	b.t.Helper()
-	button := fmt.Sprintf("#node-%s [value=%s]:enabled", node, action)
+	button := fmt.Sprintf("#node-%s [value=%s]", node, action)
 	b.await(button)
 	b.eval(fmt.Sprintf("document.querySelector(%q).click()", button))
 	b.await("#node-"+node, state)

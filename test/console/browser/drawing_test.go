@@ -147,9 +147,9 @@ func doubleClickStarts(lab tab, node string) {
 	for _, count := range []int64{1, 2} {
 		lab.mouse(input.DispatchMouseEventParams{Type: "mousePressed", X: x, Y: y, Button: "left", ClickCount: count})
 		lab.mouse(input.DispatchMouseEventParams{Type: "mouseReleased", X: x, Y: y, Button: "left", ClickCount: count})
-		lab.await(card + " [value=kill]:enabled")
+		lab.await(card + " [value=kill]")
 	}
-	if under := lab.eval(fmt.Sprintf("document.elementFromPoint(%v, %v).value", x, y)); under != "start" {
+	if under := lab.eval(fmt.Sprintf("document.elementFromPoint(%v, %v).textContent", x, y)); under != "start" {
 		lab.t.Errorf("%q has taken the place of Start", under)
 	}
 	lab.await(card+" h2", "running")
