@@ -81,22 +81,6 @@ func TestTheGuideNeedsNoDesignPage(t *testing.T) {
 	}
 }
 
-// TestReleasedLinksStay: every link that a release prints still leads to its page and heading.
-func TestReleasedLinksStay(t *testing.T) {
-	for line := range strings.Lines(readPage(t, "internal/released_links.txt")) {
-		target := strings.TrimSpace(line)
-		if target == "" || strings.HasPrefix(target, "#") {
-			continue
-		}
-		page, anchor, _ := strings.Cut(target, "#")
-		if !there(page) {
-			t.Errorf("a release links to %s, but that page is gone", target)
-		} else if anchor != "" && !hasAnchor(readPage(t, page), anchor) {
-			t.Errorf("a release links to %s, but that heading is gone", target)
-		}
-	}
-}
-
 // TestPagesHaveDistinctNames: a file name means one page of the manual, whatever its directory.
 func TestPagesHaveDistinctNames(t *testing.T) {
 	seen := map[string]string{}

@@ -172,7 +172,7 @@ func (c *Controller) mirrorReplicas(t mirrorledger.TopicChange) int16 {
 func (c *Controller) checkEnforcesMirrors(req *protocol.BrokerRegistrationRequest) error {
 	if name, exists := c.state.configs.AnyMirror(); exists && !req.EnforcesMirrors() {
 		return operation.Rejectf(kerr.UnsupportedVersion,
-			"broker %d runs Apache Kafka or an older Ottla, which cannot enforce mirror %s; promote and delete the mirror first",
+			"broker %d runs Apache Kafka, which cannot enforce mirror %s; promote and delete the mirror first",
 			req.BrokerId, name)
 	}
 	return nil

@@ -269,7 +269,7 @@ func (s *Service) checkBrokers(tk *task.Task, skipsFenced bool) (map[int32]int64
 		}
 		_, err := askBroker[mirrorapi.Status](tk, s, b.ID, protocol.MirrorStatus, mirrorapi.Query{}, statusTimeout)
 		if errors.Is(err, rpc.ErrDisconnected) {
-			return invalid("broker %d cannot enforce a mirror, because it runs Apache Kafka or an older Ottla; upgrade it first", b.ID)
+			return invalid("broker %d cannot enforce a mirror, because it runs Apache Kafka; migrate it first", b.ID)
 		}
 		return err
 	})

@@ -222,7 +222,7 @@ func (a *Agent) onResponse(resp *protocol.UsageResponse, err error) {
 	var problem string
 	switch {
 	case errors.Is(err, rpc.ErrDisconnected):
-		problem = "closes the connection on this broker's disk reports, so it runs Apache Kafka or an older Ottla"
+		problem = "closes the connection on this broker's disk reports, so it runs Apache Kafka"
 	case err == nil && resp.ErrorCode == kerr.InvalidConfig.Code:
 		problem = "does not have ottla.balancer.enable=true"
 	case err == nil && resp.ErrorCode == kerr.None:

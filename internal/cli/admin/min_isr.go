@@ -13,7 +13,7 @@ func NewMinISRQuery() *kmsg.DescribeClusterRequest {
 }
 
 // MinISRExcludesAdding reports whether a broker has confirmed that the replicas which a reassignment is adding
-// do not raise its effective min.insync.replicas. On Kafka and on older Ottla brokers they do. A move of a
+// do not raise its effective min.insync.replicas. On Kafka they do. A move of a
 // partition with fewer replicas than that setting then stops acks=all writes, and can lose acks=1 records.
 func MinISRExcludesAdding(response *kmsg.DescribeClusterResponse) (confirmed bool) {
 	response.UnknownTags.Each(func(tag uint32, _ []byte) { confirmed = confirmed || tag == minISRTag })

@@ -58,7 +58,7 @@ func (r *run) applyRetention(ctx context.Context) (err error) {
 
 // delete removes the mirror, and prints the late writes and the retentions that only the mirror knew.
 func (r *run) delete(ctx context.Context) error {
-	// A broker before 0.6.0 refuses this request, and has left no retention unlimited.
+	// A mirror can be deleted even if this list cannot be had.
 	unlimited, _ := ask[[]mirrorapi.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, mirrorapi.Retention{Mirror: r.mirror, DryRun: true})
 	late := r.lateWrites(ctx)
 	if _, err := ask[mirrorapi.Empty](ctx, r.client, protocol.MirrorDelete, mirrorapi.Name{Mirror: r.mirror}); err != nil {

@@ -32,9 +32,9 @@ func (t *reassignment) warnBelowMinISR(ctx context.Context, p *plan, current map
 		}
 	}
 	if len(atRisk) > 0 {
-		fmt.Fprintf(t.Err, "Warning: the replication factor of %s is below min.insync.replicas. While a replica is added, Kafka and "+
-			"older Ottla brokers stop acks=all writes, and can lose acks=1 records. Start each of their brokers that is down. "+
-			"If one is of that kind, lower that setting to the topic's factor, but only while all its partitions have leaders.\n",
+		fmt.Fprintf(t.Err, "Warning: the replication factor of %s is below min.insync.replicas. While a replica is added, Kafka's "+
+			"brokers stop acks=all writes, and can lose acks=1 records. Start each of their brokers that is down. "+
+			"If one runs Kafka, lower that setting to the topic's factor, but only while all its partitions have leaders.\n",
 			joinedPartitions(atRisk))
 	}
 }

@@ -93,15 +93,13 @@ func (u Usage) Encode() []byte {
 	return b
 }
 
-// DecodeUsage reads what Encode wrote. It ignores the kinds that a later release appends, and leaves
-// those at zero that an earlier release lacks.
+// DecodeUsage reads what Encode wrote. It ignores the kinds that a later release appends.
 func DecodeUsage(b []byte) (u Usage, err error) {
-	reported := min(int(KindCount), (len(b)-8)/24)
-	if reported < 1 || (reported < int(KindCount) && len(b) != 8+24*reported) {
+	if len(b) < 8+24*int(KindCount) {
 		return u, errors.New("the report of client state is too short")
 	}
 	u.Memory = int64(binary.BigEndian.Uint64(b))
-	for k := range reported {
+	for k := range int(KindCount) {
 		u.Used[k] = int64(binary.BigEndian.Uint64(b[8+24*k:]))
 		u.Configured[k] = int64(binary.BigEndian.Uint64(b[16+24*k:]))
 		u.Replicas[k] = int64(binary.BigEndian.Uint64(b[24+24*k:]))

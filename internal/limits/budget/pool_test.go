@@ -121,11 +121,6 @@ func TestFailover(t *testing.T) {
 	if got, err := DecodeUsage(append(u.Encode(), 1)); got != u || err != nil {
 		t.Errorf("the decoded usage is %+v: %v", got, err)
 	}
-	earlier := u
-	earlier.Used[KindCount-1] = 0
-	if got, err := DecodeUsage(u.Encode()[:8+24*(int(KindCount)-1)]); got != earlier || err != nil {
-		t.Errorf("the report of a release with one kind less is %+v: %v", got, err)
-	}
 	if _, err := DecodeUsage(u.Encode()[1:]); err == nil {
 		t.Error("a short report is accepted")
 	}

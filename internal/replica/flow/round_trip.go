@@ -29,8 +29,7 @@ func (r *roundTrip) onPing(number uint64, now time.Duration) {
 	}
 }
 
-// onReceived takes the time of a ping as the round trip. An earlier release reports a ping only with
-// the next push or probe. The value is then too large, which lengthens the queue but costs no rate.
+// onReceived takes the time of a ping as the round trip.
 func (r *roundTrip) onReceived(pushes uint64, now time.Duration) {
 	if r.ping != 0 && r.ping <= pushes {
 		r.value, r.ping = max(now-r.pingedAt, time.Microsecond), 0

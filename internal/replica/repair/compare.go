@@ -189,8 +189,7 @@ func (c *comparison) readLeader(offset int64) {
 	})
 }
 
-// removedTo returns the offset below which the leader may have removed tombstones. Kafka and earlier
-// releases do not say.
+// removedTo returns the offset below which the leader may have removed tombstones. Kafka does not say.
 func (c *comparison) removedTo(data *protocol.FetchResponsePartitionData) int64 {
 	notice, ok := data.CompactionNotice()
 	if !ok && c.job.log.Config().Compact {

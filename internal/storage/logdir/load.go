@@ -107,7 +107,6 @@ type directoryLoad struct {
 	mu           sync.Mutex
 	err          error          // the first error; no further log is opened after it
 	unflushed    []*storage.Log // recovered logs that still need a flush
-	unverified   []string       // the files with layout.UnverifiedSuffix
 	lastProgress time.Duration  // when progress was last logged
 }
 
@@ -173,11 +172,6 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 		m.env.Logger().Warn("Log directory holds stray logs; they may be the last copies of their records, so remove a *-stray subdirectory only if nobody needs those",
 			"dir", d.Path, "count", n)
 	}
-	if len(ld.unverified) > 0 {
-		slices.Sort(ld.unverified)
-		m.env.Logger().Warn("Log directory holds records that release 0.10.0 has truncated; they can include deleted values, so remove the *.unverified files unless keys are missing",
-			"dir", d.Path, "count", len(ld.unverified), "files", logattr.List(ld.unverified))
-	}
 	ld.markStale()
 	m.reportRejectedStarts(d)
 	if err := ld.checkLostRecords(); err != nil {
@@ -242,9 +236,6 @@ func (ld *directoryLoad) open(name string) {
 	defer ld.mu.Unlock()
 	if ld.err == nil {
 		ld.err = err
-	}
-	if l != nil {
-		ld.unverified = append(ld.unverified, l.UnverifiedFiles()...)
 	}
 	if now-ld.lastProgress >= progressInterval {
 		ld.lastProgress = now

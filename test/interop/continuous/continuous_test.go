@@ -207,7 +207,7 @@ func TestBesideKafka(t *testing.T) {
 	servers[0].WaitFor(t, "brokers [3] have not reported their disks; each must run this version of Ottla")
 	servers[0].Stop(t)
 	controllers[0].StartKafka(t)
-	servers[1].WaitFor(t, "so it runs Apache Kafka or an older Ottla")
+	servers[1].WaitFor(t, "so it runs Apache Kafka")
 	tool(t, brokers[0], setDefault+"ottla.balancer.bytes.per.second=100000000")
 	shop.Eventually(t, func() error {
 		if out := tool(t, brokers[2], "reassign-partitions --list"); !strings.Contains(out, "No partition reassignments") {
