@@ -181,7 +181,7 @@ func (k *cursor) store(batches []byte) error {
 	}
 	var markers []cut.Marker
 	transactions := cut.NewTracker(c.Open)
-	for b, rest, err := record.NextStored(batches); err == nil; b, rest, err = record.NextStored(rest) {
+	for b, rest := range record.StoredBatches(batches) {
 		marker, err := transactions.Track(b)
 		if err != nil {
 			return err

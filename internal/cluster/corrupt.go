@@ -61,11 +61,7 @@ func flipBit(segment string, selected func(record.Batch) bool) (flipped bool, _ 
 	if err != nil {
 		return false, err
 	}
-	for rest := data; len(rest) > 0; {
-		var batch record.Batch
-		if batch, rest, err = record.NextStored(rest); err != nil {
-			return false, nil //nolint:nilerr // a running node may be in the middle of an append
-		}
+	for batch, rest := range record.StoredBatches(data) { // a running node may be in the middle of an append
 		if !selected(batch) {
 			continue
 		}

@@ -98,10 +98,10 @@ func (p *plan) addTLS(fsys env.FS) (string, error) {
 	}
 	trustStore, keyStore := filepath.Join(p.o.Dir, AuthorityFile), filepath.Join(p.o.Dir, "node.pem")
 	p.set("ssl.keystore.type", "PEM")
-	p.set("ssl.keystore.location", escapePath(keyStore))
+	p.set("ssl.keystore.location", config.EscapeProperty(keyStore))
 	p.set("ssl.truststore.type", "PEM")
-	p.set("ssl.truststore.location", escapePath(trustStore))
-	return "ssl.truststore.type=PEM\nssl.truststore.location=" + escapePath(trustStore) + "\n",
+	p.set("ssl.truststore.location", config.EscapeProperty(trustStore))
+	return "ssl.truststore.type=PEM\nssl.truststore.location=" + config.EscapeProperty(trustStore) + "\n",
 		errors.Join(env.WriteFileAtomic(fsys, trustStore, authority.PEM, 0o644|env.Public), env.WriteFileAtomic(fsys, keyStore, keys, 0o600))
 }
 

@@ -72,7 +72,7 @@ func (p *plan) properties(n *Node) string {
 	set("listeners", strings.Join(listeners, ","))
 	set("controller.listener.names", "CONTROLLER")
 	set("listener.security.protocol.map", protocols)
-	set("log.dirs", escapePath(n.Dir)+"/data")
+	set("log.dirs", config.EscapeProperty(n.Dir)+"/data")
 	set("controller.quorum.election.timeout.ms", 100)
 	set("controller.quorum.election.backoff.max.ms", 100)
 	set("group.initial.rebalance.delay.ms", 0)
@@ -99,11 +99,6 @@ func (n *Node) roles() (roles []string) {
 		roles = append(roles, "controller")
 	}
 	return roles
-}
-
-// escapePath writes a path for a properties file.
-func escapePath(path string) string {
-	return escapeNonASCII(strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(path))
 }
 
 // escapeNonASCII keeps text intact in a properties file, which is read as ISO 8859-1.

@@ -2,38 +2,47 @@ package config
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
+	"fmt"
+	"strings"
 	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// DecodeText undoes what Windows editors and shells do to a text file: it drops a byte order mark and
-// converts UTF-16 to UTF-8. UTF-16 without a mark is recognised by its first two characters, which
-// are ASCII in a properties or JSON file. Any other bytes are returned as they are.
+// DecodeText drops a byte order mark, and converts the UTF-16 that such a mark announces to UTF-8. It refuses a
+// result with a zero byte, which no text has.
 func DecodeText(data []byte) ([]byte, error) {
-	if bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")) {
-		return nil, errors.New("the file is encoded as UTF-32; save it as UTF-8")
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if at := bytes.IndexByte(text, 0); at >= 0 {
+		return nil, fmt.Errorf("the file is no text: byte %d is zero, as in UTF-32, or in UTF-16 without a byte order mark; save it as UTF-8", at)
 	}
-	if order := utf16Order(data); order != nil {
-		if len(data)%2 != 0 {
-			return nil, errors.New("the file begins as UTF-16 but has an odd number of bytes; save it as UTF-8")
-		}
-		units := make([]uint16, len(data)/2)
-		for i := range units {
-			units[i] = order.Uint16(data[2*i:])
-		}
-		data = []byte(string(utf16.Decode(units)))
-	}
-	return bytes.TrimPrefix(data, []byte("\ufeff")), nil
+	return text, err
 }
 
-// utf16Order returns the byte order of UTF-16 text, or nil for other data.
-func utf16Order(data []byte) binary.ByteOrder {
-	ascii := func(unit uint16) bool { return unit > 0 && unit < 0x80 }
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(data) >= 2 && order.Uint16(data) == 0xfeff || len(data) >= 4 && ascii(order.Uint16(data)) && ascii(order.Uint16(data[2:])) {
-			return order
+// EscapeProperty escapes a value as java.util.Properties stores it.
+func EscapeProperty(value string) string {
+	var b strings.Builder
+	for i, unit := range utf16.Encode([]rune(value)) {
+		switch at := strings.IndexRune("\t\n\r\f", rune(unit)); {
+		case at >= 0:
+			b.WriteString(`\` + "tnrf"[at:at+1])
+		case unit == ' ' && i == 0, strings.ContainsRune(`\=:#!`, rune(unit)):
+			b.WriteString(`\` + string(rune(unit)))
+		case unit < ' ' || unit > '~':
+			fmt.Fprintf(&b, `\u%04X`, unit)
+		default:
+			b.WriteRune(rune(unit))
 		}
 	}
-	return nil
+	return b.String()
+}
+
+// EscapeKey is EscapeProperty for a key, which any blank would end.
+func EscapeKey(key string) string {
+	words := strings.Split(key, " ")
+	for i, word := range words {
+		words[i] = EscapeProperty(word)
+	}
+	return strings.Join(words, `\ `)
 }

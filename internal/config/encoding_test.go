@@ -18,7 +18,7 @@ func TestWindowsEncodingsReadLikeTheCleanFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		files = append(files, b, b[2:])
+		files = append(files, b)
 	}
 	want, _ := ParseProperties("f", []byte(text))
 	for _, file := range files {
@@ -27,9 +27,18 @@ func TestWindowsEncodingsReadLikeTheCleanFile(t *testing.T) {
 			t.Errorf("% x…: %v, %v", file[:4], got, err)
 		}
 	}
-	for file, cause := range map[string]string{"\xff\xfea\x00=": "UTF-16", "\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32"} {
+	for file, cause := range map[string]string{"a\x00=\x00": "UTF-16 without a byte order mark", "\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32"} {
 		if _, problems := ParseProperties("f", []byte(file)); !strings.Contains(fmt.Sprint(problems), cause) {
 			t.Errorf("%q: %v", file, problems)
+		}
+	}
+}
+
+func TestAnEscapedPropertyIsReadBack(t *testing.T) {
+	for _, text := range []string{"plain", " a b ", "a=b:c#d!e", `C:\data\`, "\t\n\r\f\x01", "Zürich"} {
+		entries, problems := ParseProperties("f", []byte(EscapeKey(text)+"="+EscapeProperty(text)))
+		if len(problems) > 0 || len(entries) != 1 || entries[0].Key != text || entries[0].Value != text {
+			t.Errorf("%q is read as %+v: %v", text, entries, problems)
 		}
 	}
 }

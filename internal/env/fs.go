@@ -95,6 +95,20 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	return b[:n], nil
 }
 
+// CopyToFile durably writes all of source to a file that it creates with a flag, os.O_EXCL or os.O_TRUNC. It does not
+// fsync the directory.
+func CopyToFile(fsys FS, name string, flag int, perm fs.FileMode, source io.Reader) (written int64, _ error) {
+	f, err := fsys.Open(name, os.O_CREATE|os.O_RDWR|flag, perm)
+	if err != nil {
+		return 0, err
+	}
+	written, err = io.Copy(io.NewOffsetWriter(f, 0), source)
+	if err == nil {
+		err = f.Sync()
+	}
+	return written, errors.Join(err, f.Close())
+}
+
 // WriteFileAtomic replaces a file so that a crash leaves either the old or the new contents. It
 // writes and fsyncs name.tmp, renames it, and fsyncs the directory.
 func WriteFileAtomic(fsys FS, name string, data []byte, perm fs.FileMode) error {

@@ -202,12 +202,9 @@ func copyFile(fsys env.FS, from, to string) error {
 		return err
 	}
 	defer source.Close()
-	target, err := fsys.Open(to, os.O_RDWR|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
-	if err != nil {
-		return err
+	written, err := env.CopyToFile(fsys, to, os.O_EXCL, info.Mode().Perm(), io.NewSectionReader(source, 0, info.Size()))
+	if err == nil && written < info.Size() {
+		return io.ErrUnexpectedEOF
 	}
-	if _, err = io.CopyN(io.NewOffsetWriter(target, 0), io.NewSectionReader(source, 0, info.Size()), info.Size()); err == nil {
-		err = target.Sync()
-	}
-	return errors.Join(err, target.Close())
+	return err
 }

@@ -1,8 +1,6 @@
 package protocol
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -17,12 +15,7 @@ const (
 
 // BrokerFileIn returns the value of BrokerFileTag, or "" if the tags lack it.
 func BrokerFileIn(tags []wire.Tag) string {
-	for _, tag := range tags {
-		if tag.Number == BrokerFileTag {
-			return string(tag.Value)
-		}
-	}
-	return ""
+	return string(wire.TagValue(tags, BrokerFileTag))
 }
 
 // WithBrokerFile adds BrokerFileTag to tags, unless file is empty.
@@ -40,7 +33,7 @@ func (m *BrokerHeartbeatResponse) SetWantsFile() {
 
 // WantsFile reports whether SetWantsFile was called.
 func (m *BrokerHeartbeatResponse) WantsFile() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(tag wire.Tag) bool { return tag.Number == BrokerFileTag })
+	return wire.HasTag(m.UnknownTags, BrokerFileTag)
 }
 
 // SetLacksAuthorizer tells a broker with an authorizer that the controller has none, and so checks no forwarded request.
@@ -50,5 +43,5 @@ func (m *BrokerHeartbeatResponse) SetLacksAuthorizer() {
 
 // LacksAuthorizer reports whether SetLacksAuthorizer was called.
 func (m *BrokerHeartbeatResponse) LacksAuthorizer() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(tag wire.Tag) bool { return tag.Number == noAuthorizerTag })
+	return wire.HasTag(m.UnknownTags, noAuthorizerTag)
 }

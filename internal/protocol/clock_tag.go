@@ -34,11 +34,9 @@ func timeTag(t time.Time) wire.Tag {
 }
 
 func taggedTime(tags []wire.Tag) time.Time {
-	for _, tag := range tags {
-		if tag.Number == clockTag && len(tag.Value) >= 8 {
-			if ms := int64(binary.BigEndian.Uint64(tag.Value)); ms >= 0 {
-				return time.UnixMilli(ms)
-			}
+	if b := wire.TagValue(tags, clockTag); len(b) >= 8 {
+		if ms := int64(binary.BigEndian.Uint64(b)); ms >= 0 {
+			return time.UnixMilli(ms)
 		}
 	}
 	return time.Time{}

@@ -21,5 +21,5 @@ func (m *BrokerRegistrationRequest) SetCrashed() {
 
 // HasCrashed reports whether the request has the field.
 func (m *BrokerRegistrationRequest) HasCrashed() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(tag wire.Tag) bool { return tag.Number == crashTag })
+	return wire.HasTag(m.UnknownTags, crashTag)
 }

@@ -18,10 +18,8 @@ func (m *EnvelopeResponse) SetHighWatermark(offset int64) {
 
 // HighWatermark returns the value of SetHighWatermark, or -1.
 func (m *EnvelopeResponse) HighWatermark() int64 {
-	for _, tag := range m.UnknownTags {
-		if tag.Number == highWatermarkTag && len(tag.Value) >= 8 {
-			return int64(binary.BigEndian.Uint64(tag.Value))
-		}
+	if b := wire.TagValue(m.UnknownTags, highWatermarkTag); len(b) >= 8 {
+		return int64(binary.BigEndian.Uint64(b))
 	}
 	return -1
 }

@@ -15,10 +15,5 @@ func (m *FetchResponsePartitionData) SetEpochStarts(value []byte) {
 
 // EpochStarts returns the field's value, and false if the partition has none.
 func (m *FetchResponsePartitionData) EpochStarts() ([]byte, bool) {
-	for _, tag := range m.UnknownTags {
-		if tag.Number == epochStartsTag {
-			return tag.Value, true
-		}
-	}
-	return nil, false
+	return wire.TagValue(m.UnknownTags, epochStartsTag), wire.HasTag(m.UnknownTags, epochStartsTag)
 }

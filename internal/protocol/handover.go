@@ -1,8 +1,6 @@
 package protocol
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -42,20 +40,18 @@ func (h *Handovers) tags() []wire.Tag {
 // taggedHandovers returns the Handovers among tags. The list is empty if they are missing or invalid.
 func taggedHandovers(tags []wire.Tag) Handovers {
 	const leadershipBytes = 24
-	for _, tag := range tags {
-		if tag.Number != handoversTag {
-			continue
-		}
-		d := wire.NewDecoder(tag.Value)
-		h := Handovers{ControllerEpoch: d.Int32()}
-		h.Leaderships = decodeList(d, leadershipBytes, func() Leadership {
-			return Leadership{PartitionID{d.UUID(), d.Int32()}, d.Int32()}
-		})
-		if !d.Failed() {
-			return h
-		}
+	if !wire.HasTag(tags, handoversTag) {
+		return Handovers{}
 	}
-	return Handovers{}
+	d := wire.NewDecoder(wire.TagValue(tags, handoversTag))
+	h := Handovers{ControllerEpoch: d.Int32()}
+	h.Leaderships = decodeList(d, leadershipBytes, func() Leadership {
+		return Leadership{PartitionID{d.UUID(), d.Int32()}, d.Int32()}
+	})
+	if d.Failed() {
+		return Handovers{}
+	}
+	return h
 }
 
 // suspectTag is the number of an empty private tagged field of a heartbeat's response. It follows
@@ -70,5 +66,5 @@ func (m *BrokerHeartbeatResponse) SetSuspect() {
 
 // Suspect reports whether the response has the field.
 func (m *BrokerHeartbeatResponse) Suspect() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(t wire.Tag) bool { return t.Number == suspectTag })
+	return wire.HasTag(m.UnknownTags, suspectTag)
 }

@@ -33,14 +33,13 @@ func (m *FetchRequest) SetKnownVoters(voters []KnownVoter) {
 
 // KnownDirectory returns the directory id that SetKnownVoters has listed for a node, or zero.
 func (m *FetchRequest) KnownDirectory(id int32) uuid.UUID {
-	for _, tag := range m.UnknownTags {
-		if tag.Number != knownVotersTag || len(tag.Value)%knownVoterBytes != 0 {
-			continue
-		}
-		for b := range slices.Chunk(tag.Value, knownVoterBytes) {
-			if int32(binary.BigEndian.Uint32(b)) == id {
-				return uuid.UUID(b[4:])
-			}
+	voters := wire.TagValue(m.UnknownTags, knownVotersTag)
+	if len(voters)%knownVoterBytes != 0 {
+		return uuid.Zero
+	}
+	for b := range slices.Chunk(voters, knownVoterBytes) {
+		if int32(binary.BigEndian.Uint32(b)) == id {
+			return uuid.UUID(b[4:])
 		}
 	}
 	return uuid.Zero

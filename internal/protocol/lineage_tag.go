@@ -27,11 +27,10 @@ func (m *ApiVersionsRequest) SetLineage(l Lineage) {
 
 // Lineage returns the value of SetLineage, and false if the request has none or an invalid one.
 func (m *ApiVersionsRequest) Lineage() (Lineage, bool) {
-	for _, tag := range m.UnknownTags {
-		if b := tag.Value; tag.Number == lineageTag && len(b) >= lineageBytes {
-			l := Lineage{uuid.UUID(b[:16]), int64(binary.BigEndian.Uint64(b[16:]))}
-			return l, !l.Client.IsZero()
-		}
+	b := wire.TagValue(m.UnknownTags, lineageTag)
+	if len(b) < lineageBytes {
+		return Lineage{}, false
 	}
-	return Lineage{}, false
+	l := Lineage{uuid.UUID(b[:16]), int64(binary.BigEndian.Uint64(b[16:]))}
+	return l, !l.Client.IsZero()
 }

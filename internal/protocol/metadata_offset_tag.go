@@ -16,7 +16,9 @@ func (m *FetchRequest) AskForMetadataOffset() {
 }
 
 // AsksForMetadataOffset reports whether AskForMetadataOffset was called.
-func (m *FetchRequest) AsksForMetadataOffset() bool { return hasTag(m.UnknownTags, metadataOffsetTag) }
+func (m *FetchRequest) AsksForMetadataOffset() bool {
+	return wire.HasTag(m.UnknownTags, metadataOffsetTag)
+}
 
 // SetMetadataOffset adds the offset of the last metadata record that the broker has applied.
 func (m *FetchResponse) SetMetadataOffset(offset int64) {
@@ -26,7 +28,7 @@ func (m *FetchResponse) SetMetadataOffset(offset int64) {
 
 // MetadataOffset returns the value of SetMetadataOffset, and false if the response has none.
 func (m *FetchResponse) MetadataOffset() (offset int64, ok bool) {
-	b := tagValue(m.UnknownTags, metadataOffsetTag)
+	b := wire.TagValue(m.UnknownTags, metadataOffsetTag)
 	if len(b) < 8 {
 		return 0, false
 	}

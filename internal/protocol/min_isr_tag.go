@@ -1,8 +1,6 @@
 package protocol
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -12,7 +10,7 @@ import (
 const minISRTag = 20323
 
 func hasMinISRTag(tags []wire.Tag) bool {
-	return slices.ContainsFunc(tags, func(tag wire.Tag) bool { return tag.Number == minISRTag })
+	return wire.HasTag(tags, minISRTag)
 }
 
 // ConfirmMinISRExcludesAdding adds the field to the response if the request has it.

@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
@@ -105,5 +104,5 @@ func (m *BrokerRegistrationRequest) SetEnforcesMirrors() {
 
 // EnforcesMirrors reports whether the request has the field.
 func (m *BrokerRegistrationRequest) EnforcesMirrors() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(tag wire.Tag) bool { return tag.Number == mirrorTag })
+	return wire.HasTag(m.UnknownTags, mirrorTag)
 }

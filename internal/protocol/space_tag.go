@@ -34,15 +34,14 @@ func (m *FetchRequest) SetOutOfSpace(partitions []FollowedPartition) {
 
 // OutOfSpace returns the list of SetOutOfSpace, or nil if the request has none or an invalid one.
 func (m *FetchRequest) OutOfSpace() (partitions []FollowedPartition) {
-	for _, tag := range m.UnknownTags {
-		if tag.Number != outOfSpaceTag || len(tag.Value)%followedPartitionBytes != 0 {
-			continue
-		}
-		for b := range slices.Chunk(tag.Value, followedPartitionBytes) {
-			partitions = append(partitions, FollowedPartition{
-				uuid.UUID(b[:16]), int32(binary.BigEndian.Uint32(b[16:])), int32(binary.BigEndian.Uint32(b[20:])),
-			})
-		}
+	list := wire.TagValue(m.UnknownTags, outOfSpaceTag)
+	if len(list)%followedPartitionBytes != 0 {
+		return nil
+	}
+	for b := range slices.Chunk(list, followedPartitionBytes) {
+		partitions = append(partitions, FollowedPartition{
+			uuid.UUID(b[:16]), int32(binary.BigEndian.Uint32(b[16:])), int32(binary.BigEndian.Uint32(b[20:])),
+		})
 	}
 	return partitions
 }

@@ -1,8 +1,6 @@
 package protocol
 
 import (
-	"slices"
-
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -18,5 +16,5 @@ func (m *FetchRequestFetchPartition) SetWantsToStartOver() {
 
 // WantsToStartOver reports whether the partition has the field.
 func (m *FetchRequestFetchPartition) WantsToStartOver() bool {
-	return slices.ContainsFunc(m.UnknownTags, func(t wire.Tag) bool { return t.Number == startOverTag })
+	return wire.HasTag(m.UnknownTags, startOverTag)
 }

@@ -2,7 +2,6 @@ package protocol
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
@@ -22,7 +21,7 @@ func (m *FetchRequest) SetCanStream() {
 }
 
 // CanStream reports whether SetCanStream was called.
-func (m *FetchRequest) CanStream() bool { return hasTag(m.UnknownTags, canStreamTag) }
+func (m *FetchRequest) CanStream() bool { return wire.HasTag(m.UnknownTags, canStreamTag) }
 
 // SetCanStream says that the leader would stream the response's session.
 func (m *FetchResponse) SetCanStream() {
@@ -30,7 +29,7 @@ func (m *FetchResponse) SetCanStream() {
 }
 
 // CanStream reports whether SetCanStream was called.
-func (m *FetchResponse) CanStream() bool { return hasTag(m.UnknownTags, canStreamTag) }
+func (m *FetchResponse) CanStream() bool { return wire.HasTag(m.UnknownTags, canStreamTag) }
 
 // The throttles of a follower, as indexes of StreamUpdate.Credits.
 const (
@@ -65,7 +64,7 @@ func (m *FetchRequest) SetStreamUpdate(u StreamUpdate) {
 
 // StreamUpdate returns the value of SetStreamUpdate, and false if the request has none or an invalid one.
 func (m *FetchRequest) StreamUpdate() (u StreamUpdate, ok bool) {
-	b := tagValue(m.UnknownTags, streamUpdateTag)
+	b := wire.TagValue(m.UnknownTags, streamUpdateTag)
 	if len(b) < streamUpdateBytes {
 		return u, false
 	}
@@ -94,7 +93,7 @@ func (m *FetchRequestFetchPartition) SetStreamFlags(flags StreamFlags) {
 
 // StreamFlags returns the value of SetStreamFlags.
 func (m *FetchRequestFetchPartition) StreamFlags() StreamFlags {
-	if b := tagValue(m.UnknownTags, streamFlagsTag); len(b) > 0 {
+	if b := wire.TagValue(m.UnknownTags, streamFlagsTag); len(b) > 0 {
 		return StreamFlags(b[0])
 	}
 	return 0
@@ -134,20 +133,6 @@ func (m *FetchResponse) StreamPush() (StreamPush, bool) {
 	for i := range m.Responses {
 		partitions += len(m.Responses[i].Partitions)
 	}
-	b := tagValue(m.UnknownTags, streamPushTag)
+	b := wire.TagValue(m.UnknownTags, streamPushTag)
 	return b, len(b) == 8+16*partitions
-}
-
-func hasTag(tags []wire.Tag, number int) bool {
-	return slices.ContainsFunc(tags, func(t wire.Tag) bool { return t.Number == number })
-}
-
-// tagValue returns the value of a tagged field, or nil.
-func tagValue(tags []wire.Tag, number int) []byte {
-	for _, t := range tags {
-		if t.Number == number {
-			return t.Value
-		}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"iter"
 	"math"
 )
 
@@ -33,6 +34,20 @@ func NextStored(b []byte) (batch Batch, rest []byte, err error) {
 		return nil, b, ErrShort
 	}
 	return Batch(b[:size:size]), b[size:], nil
+}
+
+// StoredBatches yields the batches of b up to the first one that NextStored refuses, such as the cut one at the end of a
+// response. Each comes with the bytes that follow it.
+func StoredBatches(b []byte) iter.Seq2[Batch, []byte] {
+	return func(yield func(Batch, []byte) bool) {
+		for rest := b; len(rest) > 0; {
+			batch, after, err := NextStored(rest)
+			if err != nil || !yield(batch, after) {
+				return
+			}
+			rest = after
+		}
+	}
 }
 
 // StoredSize is NextSize that also accepts a message of format 0 or 1.

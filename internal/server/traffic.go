@@ -2,7 +2,6 @@ package server
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
 
@@ -93,9 +92,8 @@ const maxSoftwareBytes = 64
 
 // addTraffic adds the report for a query that a DescribeCluster request has under traffic.Tag.
 func (s *Server) addTraffic(ctx *rpc.Context, req *protocol.DescribeClusterRequest, resp *describeClusterResponse) {
-	at := slices.IndexFunc(req.UnknownTags, func(tag wire.Tag) bool { return tag.Number == traffic.Tag })
 	var query traffic.Query
-	if at < 0 || json.Unmarshal(req.UnknownTags[at].Value, &query) != nil {
+	if !wire.HasTag(req.UnknownTags, traffic.Tag) || json.Unmarshal(wire.TagValue(req.UnknownTags, traffic.Tag), &query) != nil {
 		return
 	}
 	s.reportingTraffic.Lock() // a report can take as much memory as the table

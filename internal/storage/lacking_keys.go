@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"math"
 	"slices"
@@ -26,10 +25,6 @@ type LackingKeys struct {
 	First, Second int64
 }
 
-// maxComparedKeys bounds the memory of a comparison to about 100 MB. A log with more keys is compared in
-// several rounds.
-const maxComparedKeys = 2 << 20
-
 // KeysLackingIn compares the log with a new copy of its partition. It reads both, and fails if either is
 // damaged or closed, or once stop returns true.
 func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) {
@@ -40,8 +35,8 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) 
 		missedFrom = min(missedFrom, t.First)
 	}
 	var surviving int64 // the copy's records between those offsets
-	for from, done := uint64(0), false; !done; {
-		c := keyRound{from: from, to: math.MaxUint64, values: map[uint64]int64{}, stop: stop}
+	for round := compaction.NewKeyRound[int64](); round != nil; round = round.Next() {
+		c := keyRound{round, stop}
 		if err := c.scan(l, c.noteOld); err != nil {
 			return lacking, err
 		}
@@ -53,7 +48,7 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) 
 		if err != nil {
 			return lacking, err
 		}
-		offsets := slices.DeleteFunc(slices.Sorted(maps.Values(c.values)), func(o int64) bool { return o < copied.StartOffset() })
+		offsets := slices.DeleteFunc(slices.Sorted(maps.Values(c.Keys)), func(o int64) bool { return o < copied.StartOffset() })
 		lacking.Count += int64(len(offsets))
 		for i := 0; i < len(offsets) && !lacking.AreNeighbors; i++ {
 			gapEnd, err := copied.baseOfBatchFrom(offsets[i])
@@ -66,7 +61,6 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) 
 				firstInGap[gapEnd] = offsets[i]
 			}
 		}
-		from, done = c.to+1, c.to == math.MaxUint64
 	}
 	// The copy's cleaner may have removed more tombstones meanwhile.
 	lacking.MaxDeleted = max(copied.CompactionHistory().RemovedTo-missedFrom-surviving, 0)
@@ -81,27 +75,23 @@ func (l *Log) openAsAborted() (open []compaction.AbortedTxn) {
 	return open
 }
 
-// keyRound compares the keys whose hashes are in [from, to].
+// keyRound has the offset of each key's last value, until the copy has proved to have it.
 type keyRound struct {
-	from, to uint64
-	values   map[uint64]int64 // the offset of each key's last value, until the copy has proved to have it
-	stop     func() bool
+	*compaction.KeyRound[int64]
+	stop func() bool
 }
 
 func (c *keyRound) noteOld(hash uint64, r *record.Record) {
 	if r.Value == nil {
-		delete(c.values, hash)
+		delete(c.Keys, hash)
 		return
 	}
-	if c.values[hash] = r.Offset; len(c.values) > maxComparedKeys {
-		c.to = c.from + (c.to-c.from)/2
-		maps.DeleteFunc(c.values, func(hash uint64, _ int64) bool { return hash > c.to })
-	}
+	c.Put(hash, r.Offset)
 }
 
 func (c *keyRound) noteCopied(hash uint64, r *record.Record) {
-	if offset, ok := c.values[hash]; ok && r.Offset >= offset {
-		delete(c.values, hash)
+	if offset, ok := c.Keys[hash]; ok && r.Offset >= offset {
+		delete(c.Keys, hash)
 	}
 }
 
@@ -125,32 +115,13 @@ func (c *keyRound) scan(l *Log, note func(hash uint64, r *record.Record)) error 
 		}
 		uncommitted := slices.Concat(l.AbortedIn(offset, next), open)
 		for _, b := range batches {
-			if b.IsControl() || b.IsTransactional() && slices.ContainsFunc(uncommitted, func(t compaction.AbortedTxn) bool {
-				return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.BaseOffset() <= t.Last
-			}) {
-				continue
-			}
-			if err := c.scanBatch(b, note); err != nil {
+			if err := c.EachKey(b, uncommitted, note); err != nil {
 				return err
 			}
 		}
 		offset = next
 	}
 	return nil
-}
-
-func (c *keyRound) scanBatch(b record.Batch, note func(hash uint64, r *record.Record)) error {
-	dec := record.GetDecompressor()
-	defer dec.Release()
-	it, h := b.Iter(dec), fnv.New64a()
-	for r := new(record.Record); it.Next(r); {
-		h.Reset()
-		_, _ = h.Write(r.Key)
-		if hash := h.Sum64(); r.Key != nil && hash >= c.from && hash <= c.to {
-			note(hash, r)
-		}
-	}
-	return it.Err()
 }
 
 // readBatches returns the verified batches from offset on: at least one if there is any below end, and up

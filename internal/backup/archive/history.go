@@ -159,11 +159,3 @@ func (a *Archive) Measure(numbers Range, newest *Checkpoint, all []*Incarnation,
 	}
 	return nil
 }
-
-// FormatSize prints a number of bytes.
-func FormatSize(bytes int64) string {
-	if bytes < 1e5 {
-		return fmt.Sprintf("%d bytes", bytes)
-	}
-	return fmt.Sprintf("%.1f MB", float64(bytes)/1e6)
-}

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -76,7 +77,7 @@ func (r *run) checkSpace(planned []mirrorapi.PlannedTopic) error {
 			r.plan.Warnings = append(r.plan.Warnings, fmt.Sprintf("the free space of broker %d was not checked: %v", b.NodeId, err))
 		} else if free < needed {
 			return fmt.Errorf("the restore needs about %s on each broker, and broker %d has %s above its disk reserve; "+
-				"free some space, restore fewer topics with --exclude, or try anyway with --accept space", archive.FormatSize(needed), b.NodeId, archive.FormatSize(free))
+				"free some space, restore fewer topics with --exclude, or try anyway with --accept space", plural.Bytes(needed), b.NodeId, plural.Bytes(free))
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func (h history) describe(all []*archive.Incarnation) (lines []string) {
 			line += fmt.Sprintf(", %s", plural.Count(*t.Offsets, "offset"))
 		}
 		if t.Bytes != nil {
-			line += ", " + archive.FormatSize(*t.Bytes)
+			line += ", " + plural.Bytes(*t.Bytes)
 		}
 		if t.IsDeleted {
 			line += "; then it was deleted"

@@ -15,7 +15,10 @@ func (p *partition) recordsOf(pieces []queued, offset int64) (parts [][]byte) {
 			parts = append(parts, appendFillers(nil, max(k.From, offset), k.To))
 			continue
 		}
-		for b, rest, err := record.NextStored(batches); err == nil && b.NextOffset() <= offset; b, rest, err = record.NextStored(rest) {
+		for b, rest := range record.StoredBatches(batches) {
+			if b.NextOffset() > offset {
+				break
+			}
 			batches = rest
 		}
 		if len(p.Aborts) > 0 && k.To > p.Aborts[0] {
@@ -28,7 +31,7 @@ func (p *partition) recordsOf(pieces []queued, offset int64) (parts [][]byte) {
 
 // withAborts replaces the commit markers of the transactions that are too late for the checkpoint.
 func (p *partition) withAborts(batches []byte) (changed []byte) {
-	for b, rest, err := record.NextStored(batches); err == nil; b, rest, err = record.NextStored(rest) {
+	for b := range record.StoredBatches(batches) {
 		if slices.Contains(p.Aborts, b.BaseOffset()) {
 			changed = appendMarker(changed, b.BaseOffset(), b.MaxTimestamp(), b.ProducerID(), b.ProducerEpoch(), false)
 		} else {

@@ -59,7 +59,7 @@ type compared struct {
 
 // dropFetchedBelow returns the first whole batch that reaches an offset, or nil.
 func (p *compared) dropFetchedBelow(offset int64) record.Batch {
-	for b, rest, err := record.NextStored(p.fetched); err == nil; b, rest, err = record.NextStored(rest) {
+	for b, rest := range record.StoredBatches(p.fetched) {
 		if b.NextOffset() > offset {
 			return b
 		}
@@ -258,7 +258,7 @@ func (s *stream) advance() bool {
 		if s.batches, s.err = s.read(s.position); len(s.batches) == 0 {
 			return false
 		}
-		for b, rest, err := record.NextStored(s.batches); err == nil; b, rest, err = record.NextStored(rest) {
+		for b := range record.StoredBatches(s.batches) {
 			s.position = b.NextOffset()
 		}
 		if s.position <= s.offset {

@@ -3,7 +3,6 @@ package configadmin
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -336,25 +335,9 @@ func applyChange(values map[string]string, c configs.Alteration) error {
 		if !ok {
 			old = def.Default
 		}
-		values[c.Key] = editList(old, c)
+		values[c.Key] = configs.EditList(old, c)
 	default:
 		return errUnknownOperation(c)
 	}
 	return nil
-}
-
-// editList applies an APPEND or a SUBTRACT to a comma-separated list.
-func editList(list string, c configs.Alteration) string {
-	items := slices.DeleteFunc(strings.Split(list, ","), func(s string) bool { return s == "" })
-	isListed := map[string]bool{}
-	for _, item := range items {
-		isListed[item] = true
-	}
-	for item := range strings.SplitSeq(*c.Value, ",") {
-		if c.Op == configs.OpAppend && !isListed[item] {
-			items = append(items, item)
-		}
-		isListed[item] = c.Op == configs.OpAppend
-	}
-	return strings.Join(slices.DeleteFunc(items, func(item string) bool { return !isListed[item] }), ",")
 }

@@ -175,7 +175,7 @@ func TestADryRunFindsWhatWouldStopTheRestore(t *testing.T) {
 
 	full := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Setting("ottla.log.disk.reserve.bytes", "1000000000000000"))
 	line := "ottla backup restore --dry-run --store s3://backups/prod --bootstrap-server " + full.BootstrapServers()
-	line += " " + s.advice(s.run(line, 1, "has 0 bytes above its disk reserve"), `(--accept \w+)`)
+	line += " " + s.advice(s.run(line, 1, "has 0 B above its disk reserve"), `(--accept \w+)`)
 	s.run(line, 0)
 	s.run(line+" --acls", 1, "no authorizer")
 	s.run(line+" --advertise 127.0.0.1:1", 1, "check --listen and --advertise")

@@ -46,7 +46,7 @@ func (s *session) expire() error {
 		if e.PendingBytes > 0 {
 			s.printf("The uploads for the next checkpoint stay, with %s. If they fill the store, stop the backup, "+
 				"and delete the objects %s* unless ottla backup list --checkpoints shows checkpoint %d.",
-				archive.FormatSize(e.PendingBytes), archive.DataKeyPrefix(e.Pending), e.Pending)
+				plural.Bytes(e.PendingBytes), archive.DataKeyPrefix(e.Pending), e.Pending)
 		}
 		if err != nil {
 			return err
@@ -106,10 +106,10 @@ func (s *session) printExpiry(e upkeep.Expiry, dryRun bool) {
 	switch {
 	case e.Oldest != nil:
 		s.printf("%s %s and %s with %s. The backup %s at %s.",
-			verb, plural.Count(e.Checkpoints, "checkpoint"), plural.Count(e.DataObjects, "data object"), archive.FormatSize(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
+			verb, plural.Count(e.Checkpoints, "checkpoint"), plural.Count(e.DataObjects, "data object"), plural.Bytes(e.DataBytes), tense, archive.FormatTime(e.Oldest.TimeMs))
 	case e.DataObjects > 0:
 		s.printf("No checkpoint is old enough to expire. %s %s of failed checkpoints with %s.",
-			verb, plural.Count(e.DataObjects, "upload"), archive.FormatSize(e.DataBytes))
+			verb, plural.Count(e.DataObjects, "upload"), plural.Bytes(e.DataBytes))
 	default:
 		s.printf("No checkpoint is old enough to expire.")
 	}

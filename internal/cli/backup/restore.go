@@ -223,7 +223,7 @@ func (s *session) printPlan(p *restore.Plan, o restore.Options) {
 			name += " as " + t.Name
 		}
 		s.printf("Topic %s: %s, %s, %s.",
-			name, plural.Count(t.Partitions, "partition"), plural.Count(t.Offsets, "offset"), archive.FormatSize(t.Bytes))
+			name, plural.Count(t.Partitions, "partition"), plural.Count(t.Offsets, "offset"), plural.Bytes(t.Bytes))
 		if t.Lacks != "" {
 			s.printf("  It is incomplete, and its transactions may be torn: %s.", t.Lacks)
 		}

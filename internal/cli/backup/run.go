@@ -82,7 +82,7 @@ func (s *session) run() error {
 	}
 	status := m.Status.Load()
 	s.printf("Checkpoint %d of %s has %s and %s. New records: %s.",
-		status.Last.Number, archive.FormatTime(status.Last.TimeMs), plural.Count(len(status.Last.State.Topics), "topic"), plural.Count(len(status.Last.State.Groups), "group"), archive.FormatSize(status.Bytes))
+		status.Last.Number, archive.FormatTime(status.Last.TimeMs), plural.Count(len(status.Last.State.Topics), "topic"), plural.Count(len(status.Last.State.Groups), "group"), plural.Bytes(status.Bytes))
 	if status.MissedOffsets > 0 {
 		return errors.New("the cluster has deleted records before they were backed up; ottla backup list names them; run the backup more often")
 	}

@@ -58,7 +58,7 @@ func (s *session) verify() (err error) {
 			return err
 		}
 		s.printf("Read %s and %s with %s.",
-			plural.Count(report.Checkpoints, "checkpoint"), plural.Count(report.DataObjects, "data object"), archive.FormatSize(report.Bytes))
+			plural.Count(report.Checkpoints, "checkpoint"), plural.Count(report.DataObjects, "data object"), plural.Bytes(report.Bytes))
 		gaps, err := s.checkNewest(a, maxAge)
 		if err != nil {
 			return err

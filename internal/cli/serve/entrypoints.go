@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/spf13/cobra"
 
@@ -89,22 +88,10 @@ func formatProperties(entries []config.Entry) (text []byte) {
 	}
 	for i, e := range entries {
 		if last[e.Key] == i {
-			text = fmt.Appendf(text, "%s=%s\n", escapeProperty(e.Key, " =:#!"), escapeProperty(e.Value, ""))
+			text = fmt.Appendf(text, "%s=%s\n", config.EscapeKey(e.Key), config.EscapeProperty(e.Value))
 		}
 	}
 	return text
-}
-
-func escapeProperty(text, special string) string {
-	var b strings.Builder
-	for i, unit := range utf16.Encode([]rune(text)) {
-		if r := rune(unit); r < ' ' || r > '~' || r == '\\' || r == ' ' && i == 0 || strings.ContainsRune(special, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
 }
 
 func launchSettings(path string) (settings, error) {

@@ -78,7 +78,7 @@ func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
 			if !wasSet && !def.Null {
 				next = def.Default
 			}
-			next, isSet = editList(next, a), true
+			next, isSet = EditList(next, a), true
 		}
 		// An unchanged broker setting is written too, because the record makes brokers reload files
 		// such as keystores (KAFKA-14136).
@@ -93,9 +93,9 @@ func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
 	return records, nil
 }
 
-// editList applies an APPEND or a SUBTRACT to a comma-separated list. Appending an item that is
+// EditList applies an APPEND or a SUBTRACT to a comma-separated list. Appending an item that is
 // present, or subtracting one that is not, changes nothing.
-func editList(list string, a Alteration) string {
+func EditList(list string, a Alteration) string {
 	items := splitNonEmpty(list)
 	value := ""
 	if a.Value != nil {

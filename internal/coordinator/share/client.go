@@ -2,7 +2,6 @@ package share
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -25,7 +24,7 @@ const untouchedTag = 20324
 func untouchedTags() []wire.Tag { return []wire.Tag{{Number: untouchedTag}} }
 
 func hasUntouchedTag(tags []wire.Tag) bool {
-	return slices.ContainsFunc(tags, func(t wire.Tag) bool { return t.Number == untouchedTag })
+	return wire.HasTag(tags, untouchedTag)
 }
 
 // RunStateOp implements Store. It creates __share_group_state on first use.

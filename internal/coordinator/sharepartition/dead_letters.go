@@ -168,7 +168,7 @@ func (p *partition) originals(s span, maxBytes int) (found map[int64]record.Reco
 	data, _, _ := p.log.Read(s.first, maxBytes, false)
 	decompressor := record.GetDecompressor()
 	defer decompressor.Release()
-	for batch, rest, err := record.NextStored(data); err == nil; batch, rest, err = record.NextStored(rest) {
+	for batch := range record.StoredBatches(data) {
 		var r record.Record
 		for it := batch.Iter(decompressor); it.Next(&r); {
 			if r.Offset > s.last || maxBytes < 0 {

@@ -32,13 +32,9 @@ func (d Deletion) AddTo(r *metadata.PartitionChangeRecord) {
 
 // DeletionIn returns the deletion that a record carries, or the zero value.
 func DeletionIn(r *metadata.PartitionChangeRecord) Deletion {
-	for _, tag := range r.UnknownTags {
-		if tag.Number == deletionTag && len(tag.Value) >= deletionBytes {
-			return Deletion{
-				Offset:    int64(binary.BigEndian.Uint64(tag.Value)),
-				LastEpoch: int32(binary.BigEndian.Uint32(tag.Value[offsetBytes:])),
-			}
-		}
+	b := wire.TagValue(r.UnknownTags, deletionTag)
+	if len(b) < deletionBytes {
+		return Deletion{}
 	}
-	return Deletion{}
+	return Deletion{Offset: int64(binary.BigEndian.Uint64(b)), LastEpoch: int32(binary.BigEndian.Uint32(b[offsetBytes:]))}
 }

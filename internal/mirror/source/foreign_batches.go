@@ -34,13 +34,13 @@ func BatchFrom(batch record.Batch, offset int64) (record.Batch, error) {
 // WithoutBatchesBelow drops the batches at the start of a response that end below the fetch offset. Kafka sends none,
 // but consumers skip them, so a source that stores its records in larger units may.
 func WithoutBatchesBelow(records []byte, offset int64) []byte {
-	for {
-		batch, rest, err := record.NextStored(records)
-		if err != nil || batch.IsLegacy() || batch.LastOffset() >= offset || batch.CheckCRC() != nil {
-			return records
+	for batch, rest := range record.StoredBatches(records) {
+		if batch.IsLegacy() || batch.LastOffset() >= offset || batch.CheckCRC() != nil {
+			break
 		}
 		records = rest
 	}
+	return records
 }
 
 // SequenceAt returns the producer's sequence number at an offset within a batch, if the batch has any.

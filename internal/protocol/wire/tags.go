@@ -1,9 +1,26 @@
 package wire
 
+import "slices"
+
 // Tag is a tagged field that the schema does not know.
 type Tag struct {
 	Number int
 	Value  []byte
+}
+
+// HasTag reports whether a field with a number is among tags.
+func HasTag(tags []Tag, number int) bool {
+	return slices.ContainsFunc(tags, func(t Tag) bool { return t.Number == number })
+}
+
+// TagValue returns the value of the field with a number. It is empty if there is no such field.
+func TagValue(tags []Tag, number int) []byte {
+	for _, t := range tags {
+		if t.Number == number {
+			return t.Value
+		}
+	}
+	return nil
 }
 
 // TagCount reads how many tagged fields follow.

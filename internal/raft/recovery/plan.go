@@ -217,15 +217,7 @@ func copyFile(sourceFS env.FS, source string, targetFS env.FS, target string) er
 		return err
 	}
 	part := target + snapshot.PartSuffix
-	out, err := targetFS.Open(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, 0, size))
-	if err == nil {
-		err = out.Sync()
-	}
-	if err = errors.Join(err, out.Close()); err != nil {
+	if _, err := env.CopyToFile(targetFS, part, os.O_TRUNC, 0o644, io.NewSectionReader(in, 0, size)); err != nil {
 		return err
 	}
 	return targetFS.Rename(part, target)

@@ -13,9 +13,8 @@ import (
 // below end, and the offset after them, or 0.
 func ValidPrefix(b []byte, end int64) (size int, next int64) {
 	previousSize, previousNext := 0, int64(0)
-	for {
-		batch, _, err := record.NextStored(b[size:])
-		if err != nil || batch.CheckCRC() != nil || batch.LastOffset() >= end || batch.BaseOffset() < 0 {
+	for batch := range record.StoredBatches(b) {
+		if batch.CheckCRC() != nil || batch.LastOffset() >= end || batch.BaseOffset() < 0 {
 			return size, next
 		}
 		if batch.BaseOffset() < next { // the CRC does not cover base offsets, so either batch may be the damaged one
@@ -24,6 +23,7 @@ func ValidPrefix(b []byte, end int64) (size int, next int64) {
 		previousSize, previousNext = size, next
 		size, next = size+len(batch), batch.NextOffset()
 	}
+	return size, next
 }
 
 // ReadVerified returns the valid batches from offset on, up to about maxBytes. If the first one is

@@ -2,13 +2,9 @@ package repair
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -18,16 +14,12 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/scrub"
 )
 
-// maxComparedKeys bounds the memory of a comparison to about 100 MB. A log with more keys is compared
-// in several rounds.
-const maxComparedKeys = 2 << 20
-
 // comparison proves that the leader's log can replace a damaged local one. Offsets cannot show that,
 // because the replicas compact differently, and a lost segment looks like compaction. For each key, the
 // leader must therefore have the last committed record that is readable here, or a later one. If that
 // record is a tombstone, the leader may also have no record of the key.
 //
-// A round is for the keys whose hashes are in [from, to]. It reads the local log, then the leader's, and
+// A round is for some of the keys. It reads the local log, then the leader's, and
 // then the local records that have arrived meanwhile, since those may have deleted a key.
 type comparison struct {
 	job    *job
@@ -35,10 +27,9 @@ type comparison struct {
 	done   func(verdict, error)
 	verdict
 
-	start, end int64 // the local offsets that are being read
-	from, to   uint64
-	keys       map[uint64]lastRecord // by hash; a key is removed once the leader's log has proved to have it
-	holes      []scrub.Hole          // of the whole local log
+	start, end int64                            // the local offsets that are being read
+	round      *compaction.KeyRound[lastRecord] // a key is removed once the leader's log has proved to have it
+	holes      []scrub.Hole                     // of the whole local log
 
 	leaderStart, leaderEnd int64
 	// The leader may have removed the tombstones below these offsets when the round began to read its
@@ -67,11 +58,12 @@ type lastRecord struct {
 // local one.
 func (j *job) compareWith(leader int32, done func(verdict, error)) {
 	c := &comparison{job: j, leader: leader, done: done}
-	c.beginRound(0)
+	c.beginRound(compaction.NewKeyRound[lastRecord]())
 }
 
-func (c *comparison) beginRound(from uint64) {
-	c.from, c.to, c.keys, c.holes, c.leaderBytes = from, math.MaxUint64, map[uint64]lastRecord{}, nil, 0
+func (c *comparison) beginRound(round *compaction.KeyRound[lastRecord]) {
+	c.round = round
+	c.holes, c.leaderBytes = nil, 0
 	c.start, c.end = c.job.log.StartOffset(), c.job.log.LastStableOffset()
 	c.readLocal(c.start, c.noteLocal, func() { c.readLeader(c.start) })
 }
@@ -89,15 +81,11 @@ func (c *comparison) readLocal(offset int64, note func(hash uint64, r *record.Re
 	survey := scrub.NewSurvey(log, view, false /* uncached */, nil)
 	var err, batchErr error
 	survey.OnBatch = func(b record.Batch) {
-		if !b.IsTransactional() || !slices.ContainsFunc(aborted, func(t compaction.AbortedTxn) bool {
-			return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.BaseOffset() <= t.Last
-		}) {
-			batchErr = cmp.Or(batchErr, c.eachKey(b, func(hash uint64, r *record.Record) {
-				if r.Offset >= c.start && r.Offset < c.end {
-					note(hash, r)
-				}
-			}))
-		}
+		batchErr = cmp.Or(batchErr, c.round.EachKey(b, aborted, func(hash uint64, r *record.Record) {
+			if r.Offset >= c.start && r.Offset < c.end {
+				note(hash, r)
+			}
+		}))
 	}
 	for done := false; !done && err == nil; {
 		_, done, err = survey.Step()
@@ -115,44 +103,23 @@ func (c *comparison) readLocal(offset int64, note func(hash uint64, r *record.Re
 }
 
 func (c *comparison) noteLocal(hash uint64, r *record.Record) {
-	c.keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil, isTombstone: r.Value == nil}
-	if len(c.keys) > maxComparedKeys {
-		c.to = c.from + (c.to-c.from)/2
-		maps.DeleteFunc(c.keys, func(hash uint64, _ lastRecord) bool { return hash > c.to })
-	}
+	c.round.Put(hash, lastRecord{offset: r.Offset, lacking: r.Value != nil, isTombstone: r.Value == nil})
 }
 
 func (c *comparison) noteLeader(hash uint64, r *record.Record) {
-	if local, ok := c.keys[hash]; ok && r.Offset >= local.offset {
-		delete(c.keys, hash)
+	if local, ok := c.round.Keys[hash]; ok && r.Offset >= local.offset {
+		delete(c.round.Keys, hash)
 	} else if ok {
 		local.lacking = true
-		c.keys[hash] = local
+		c.round.Keys[hash] = local
 	}
 }
 
 // noteLater handles a local record that was committed after the round had begun.
 func (c *comparison) noteLater(hash uint64, r *record.Record) {
-	if _, ok := c.keys[hash]; ok {
-		c.keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil && r.Offset < c.leaderEnd}
+	if _, ok := c.round.Keys[hash]; ok {
+		c.round.Keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil && r.Offset < c.leaderEnd}
 	}
-}
-
-// eachKey calls fn for the records of a batch whose keys belong to this round.
-func (c *comparison) eachKey(b record.Batch, fn func(hash uint64, r *record.Record)) error {
-	if b.IsControl() {
-		return nil
-	}
-	dec := record.GetDecompressor()
-	defer dec.Release()
-	it := b.Iter(dec)
-	for r := new(record.Record); it.Next(r); {
-		sum := sha256.Sum256(r.Key)
-		if hash := binary.BigEndian.Uint64(sum[:]); r.Key != nil && hash >= c.from && hash <= c.to {
-			fn(hash, r)
-		}
-	}
-	return it.Err()
 }
 
 // readLeader reads the leader's log from offset up to its high watermark.
@@ -164,13 +131,11 @@ func (c *comparison) readLeader(offset int64) {
 			return
 		}
 		size, next := logcopy.ValidPrefix(data.Records, data.HighWatermark)
-		for rest := data.Records[:size]; len(rest) > 0; {
-			b, after, err := record.NextStored(rest)
-			if err != nil || c.eachKey(b, c.noteLeader) != nil {
+		for b := range record.StoredBatches(data.Records[:size]) {
+			if c.round.EachKey(b, nil, c.noteLeader) != nil {
 				unreadable()
 				return
 			}
-			rest = after
 		}
 		c.leaderBytes += int64(size)
 		if c.removedAfter = c.removedTo(data); offset == c.start {
@@ -200,7 +165,7 @@ func (c *comparison) removedTo(data *protocol.FetchResponsePartitionData) int64 
 
 func (c *comparison) endRound() {
 	count, first, last, lacksTombstone := 0, int64(math.MaxInt64), int64(0), false
-	for _, r := range c.keys {
+	for _, r := range c.round.Keys {
 		expiredDuringRead := r.isTombstone && r.offset >= c.removedBefore && r.offset < c.removedAfter
 		if r.lacking && r.offset >= c.leaderStart && !expiredDuringRead {
 			count, first, last = count+1, min(first, r.offset), max(last, r.offset)
@@ -208,12 +173,12 @@ func (c *comparison) endRound() {
 		}
 	}
 	c.doubtful += count
-	switch {
+	switch next := c.round.Next(); {
 	case count > 0 && (lacksTombstone || !c.damageMayHideTombstones(last)):
 		c.done(verdict{}, fmt.Errorf("broker %d, the leader, lacks %d records that this replica has at offsets %d to %d; check its disk",
 			c.leader, count, first, last))
-	case c.to < math.MaxUint64:
-		c.beginRound(c.to + 1)
+	case next != nil:
+		c.beginRound(next)
 	default:
 		c.done(c.verdict, nil)
 	}

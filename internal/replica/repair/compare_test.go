@@ -1,10 +1,10 @@
 package repair
 
 import (
-	"math"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/compaction"
 )
 
 // The local log has a key's value at offset 5. The leader's log, which was read up to offset 20, lacks the
@@ -24,7 +24,7 @@ func TestRecordsThatArriveDuringAComparison(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var verdicts []error
-			round := &comparison{to: math.MaxUint64, keys: map[uint64]lastRecord{}, leaderEnd: 20, removedBefore: 16, removedAfter: 16}
+			round := &comparison{round: compaction.NewKeyRound[lastRecord](), leaderEnd: 20, removedBefore: 16, removedAfter: 16}
 			round.done = func(_ verdict, err error) { verdicts = append(verdicts, err) }
 			round.noteLocal(key, &record.Record{Offset: 5, Value: value})
 			round.noteLater(c.key, &c.later)

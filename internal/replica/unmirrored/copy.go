@@ -157,12 +157,8 @@ func copyFile(fsys env.FS, from, to string, size int64) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
-	out, err := fsys.Open(to, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, 0, size))
-	return errors.Join(err, out.Sync(), out.Close())
+	_, err = env.CopyToFile(fsys, to, os.O_EXCL, 0o644, io.NewSectionReader(in, 0, size))
+	return err
 }
 
 // Bytes returns the size of a copy of the records from an offset on, which must be in the log.

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
@@ -141,35 +140,10 @@ func WriteMetaProperties(fsys env.FS, dir string, p MetaProperties, now time.Tim
 	}
 	fmt.Fprintf(&b, "version=%d\n", p.Version)
 	if p.Version > 0 || p.ClusterID != "" {
-		fmt.Fprintf(&b, "cluster.id=%s\n", escapeProperty(p.ClusterID))
+		fmt.Fprintf(&b, "cluster.id=%s\n", config.EscapeProperty(p.ClusterID))
 	}
 	// A broker must be able to read it after root has formatted the broker's directory.
 	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.MetaPropertiesFile), []byte(b.String()), 0o644|env.Public)
-}
-
-// escapeProperty escapes a value so that java.util.Properties reads it back unchanged.
-func escapeProperty(value string) string {
-	var b strings.Builder
-	for i, u := range utf16.Encode([]rune(value)) {
-		switch {
-		case u == '\t':
-			b.WriteString(`\t`)
-		case u == '\n':
-			b.WriteString(`\n`)
-		case u == '\r':
-			b.WriteString(`\r`)
-		case u == '\f':
-			b.WriteString(`\f`)
-		case u == ' ' && i == 0, u == '\\', u == '=', u == ':', u == '#', u == '!':
-			b.WriteByte('\\')
-			b.WriteByte(byte(u))
-		case u < ' ' || u > '~':
-			fmt.Fprintf(&b, `\u%04X`, u)
-		default:
-			b.WriteByte(byte(u))
-		}
-	}
-	return b.String()
 }
 
 // cleanShutdown is the content of .kafka_cleanshutdown.
