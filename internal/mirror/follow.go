@@ -198,7 +198,7 @@ func (m *mirror) follow(tk *task.Task, metadata *source.Metadata) {
 	if len(fresh) > 0 && len(found.changes) > 0 {
 		_, _ = m.copyACLs(tk, l, metadata) // the next round reports a failure
 	}
-	if m.s.Env.Monotonic() >= m.groupSettingsDue {
+	if m.s.Env.Monotonic() >= m.groups.settingsDue {
 		m.copyGroupSettings(tk, l, metadata)
 	}
 	m.watchPromoted(tk, l, metadata)

@@ -56,18 +56,9 @@ type mirror struct {
 	isRefreshing bool
 	retryDelay   time.Duration
 
-	following, copyingGroups activity
-	droppingACLs             activity
-	groupWaiters             []func()
-	committing               int                          // offset commits in flight
-	groupsRewritten          time.Duration                // when all copied offsets were last committed again
-	groupsCopied             time.Duration                // when the last complete copy of the offsets began, or when none was needed
-	groupSettings            map[string]map[string]string // the source's, as this broker has last copied them
-	groupSettingsDue         time.Duration
-	groupsInUse              []string
-	copied                   map[string]copiedOffsets // by group
-	hasSourceCoordinators    bool                     // the source has shown a group or __consumer_offsets
-	isRewinding              bool
+	following, droppingACLs activity
+	groups                  *groupCopier
+	isRewinding             bool
 	// problems holds the lasting failures that concern no single partition, by activity.
 	problems map[string]*problem
 	// written holds, for promoted topics, how many more records the source has.
@@ -99,8 +90,8 @@ type problem struct {
 func newMirror(s *Service, name string) *mirror {
 	return &mirror{
 		s: s, name: name, logger: s.logger.With("mirror", name), retryDelay: minRetry,
-		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{}, copied: map[string]copiedOffsets{},
-		groupSettings: map[string]map[string]string{}, groupsCopied: s.Env.Monotonic(), topics: map[string]*topic{},
+		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{},
+		groups: newGroupCopier(s.Env.Monotonic()), topics: map[string]*topic{},
 	}
 }
 
@@ -184,7 +175,7 @@ func (m *mirror) applyDefinition(text string) {
 	}
 	clear(m.problems)
 	m.setProblem("definition", m.unreadable)
-	m.following.next, m.groupSettingsDue = 0, 0
+	m.following.next, m.groups.settingsDue = 0, 0
 	m.refreshIn(0)
 }
 
@@ -220,11 +211,11 @@ func (m *mirror) tick() {
 	for _, p := range m.partitions {
 		p.tick()
 	}
-	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
+	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.groups.rounds.begin(m.s.Env.Monotonic()) {
 		m.s.tasks.Go(m.copyGroupsPeriodically)
 	}
 	if m.def.Groups == "" || !m.hasTopicsIn(mirrorledger.Copying) {
-		m.groupsCopied = m.s.Env.Monotonic()
+		m.groups.copiedAt = m.s.Env.Monotonic()
 	}
 	if m.def.Failback {
 		m.tickRewind()
@@ -237,7 +228,7 @@ func (m *mirror) tick() {
 	m.setProblem("promotion", unfinished)
 	if !m.hasCopyingTopics() {
 		m.setProblem("groups", nil)
-		m.groupsInUse = nil
+		m.groups.inUse = nil
 	}
 }
 

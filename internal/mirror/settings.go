@@ -85,9 +85,9 @@ func (m *mirror) copyGroupSettings(tk *task.Task, l *link, metadata *source.Meta
 		return
 	}
 	def, pattern := m.def, m.groupPattern
-	m.groupSettingsDue = m.s.Env.Monotonic() + groupSettingsInterval
+	m.groups.settingsDue = m.s.Env.Monotonic() + groupSettingsInterval
 	all, err := l.groupSettings(tk, metadata, pattern)
-	for id := range m.groupSettings {
+	for id := range m.groups.settings {
 		if _, exists := all[id]; !exists && err == nil && pattern.MatchString(id) {
 			all[id] = nil // the source has removed its last setting
 		}
@@ -99,7 +99,7 @@ func (m *mirror) copyGroupSettings(tk *task.Task, l *link, metadata *source.Meta
 }
 
 func (m *mirror) applyGroupSettings(tk *task.Task, def mirrorledger.Definition, id string, theirs map[string]string) error {
-	set, unset := cutover.Overrides(theirs, m.groupSettings[id], m.s.img.Configs.Get(image.ResourceGroup, id))
+	set, unset := cutover.Overrides(theirs, m.groups.settings[id], m.s.img.Configs.Get(image.ResourceGroup, id))
 	if len(set)+len(unset) > 0 && m.hasCopyingTopics() {
 		change := mirrorledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []mirrorledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
 		if err := m.s.write(tk, change); err != nil {
@@ -108,9 +108,9 @@ func (m *mirror) applyGroupSettings(tk *task.Task, def mirrorledger.Definition, 
 		m.logger.Info("Copied the settings of a group", "group", id, "set", cutover.Assignments(set), "removed", unset)
 	}
 	if len(theirs) == 0 {
-		delete(m.groupSettings, id)
+		delete(m.groups.settings, id)
 	} else {
-		m.groupSettings[id] = theirs
+		m.groups.settings[id] = theirs
 	}
 	return nil
 }

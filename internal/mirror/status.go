@@ -71,7 +71,7 @@ type Lag struct {
 // Lags returns the lag of each mirror as of the last second. Any goroutine may call it.
 func (s *Service) Lags() []Lag { return *cmp.Or(s.lags.Load(), new([]Lag)) }
 
-func (m *mirror) offsetsAge() time.Duration { return m.s.Env.Monotonic() - m.groupsCopied }
+func (m *mirror) offsetsAge() time.Duration { return m.s.Env.Monotonic() - m.groups.copiedAt }
 
 func (s *Service) updateLags() {
 	var lags []Lag
@@ -115,7 +115,7 @@ func (p *partition) status() (status mirrorapi.Partition, isOnline bool) {
 
 // status returns this broker's part of a mirror. topics is sorted.
 func (m *mirror) status(topics []string) mirrorapi.Status {
-	status := mirrorapi.Status{Committing: m.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
+	status := mirrorapi.Status{Committing: m.groups.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
 	for _, p := range m.partitions {
 		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
 			status.Committing = status.Committing || p.job == appending
@@ -141,7 +141,7 @@ func (m *mirror) status(topics []string) mirrorapi.Status {
 		status.Problems = append(status.Problems, fmt.Sprintf("the group offsets of broker %d are %v old; narrow --groups, or raise the request quota at the source",
 			m.s.Config.NodeID, age.Round(time.Second)))
 	}
-	for _, group := range m.groupsInUse {
+	for _, group := range m.groups.inUse {
 		status.Problems = append(status.Problems, fmt.Sprintf("group %q has members here, so its offsets are not copied", group))
 	}
 	return status
