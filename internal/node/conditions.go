@@ -95,7 +95,7 @@ func stallDetail(r stall.Reading) string {
 }
 
 // unfitToServe returns why a broker that is otherwise ready should get no new clients, or nil.
-func (n *Node) unfitToServe() error {
+func (n *brokerRole) unfitToServe() error {
 	if r := n.logs.Stalls.Reading(); r.Current >= stall.Hung {
 		return fmt.Errorf("log directory %s is stalled: %s", r.Directory, stallDetail(r))
 	}
@@ -107,7 +107,7 @@ func (n *Node) unfitToServe() error {
 }
 
 // newLeadershipWatch returns nil if ottla.leadership.check.enable is off.
-func (n *Node) newLeadershipWatch() *replaced.Watch {
+func (n *brokerRole) newLeadershipWatch() *replaced.Watch {
 	if !n.cfg.Bool("ottla.leadership.check.enable") {
 		return nil
 	}

@@ -56,7 +56,7 @@ func (n *Node) initSettings() {
 // configHooks connects the config handlers with this node.
 func (n *Node) configHooks() configadmin.Hooks {
 	return configadmin.Hooks{
-		Levels: n.settings.levels, Validate: n.validateSettings, Controller: n.ctrl,
+		Levels: n.settings.levels, Validate: n.validateSettings, Controller: n.Controller(),
 		Logger: n.env.Logger(), MaxDescribed: 2 * n.server.MaxElements(),
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // replicasOnFullDisks returns the replicas that would refuse producers as leaders, because their log
 // directory is full. It waits for no disk.
-func (n *Node) replicasOnFullDisks() (replicas []protocol.PartitionID) {
+func (n *brokerRole) replicasOnFullDisks() (replicas []protocol.PartitionID) {
 	topics := n.replicas.Image().Topics
 	for _, tp := range n.logsOnFullDisks() {
 		if t := topics.ByName(tp.Topic); t != nil {

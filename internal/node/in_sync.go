@@ -69,23 +69,23 @@ func (n *Node) awaitReplicas(mayGiveUp bool) error {
 	if err := n.NotReady(); err != nil {
 		return err
 	}
-	if n.broker == nil {
-		if !n.quorum.CoversJoin(n.quorum.LogEndOffset()-1) && !n.ctrl.Active() {
+	if n.asBroker == nil {
+		if !n.quorum.CoversJoin(n.quorum.LogEndOffset()-1) && !n.Controller().Active() {
 			return errors.New("the controller is catching up with the metadata log")
 		}
 		return nil
 	}
 	deadline := n.env.Monotonic() + probeWait
-	shouldWait, err := n.probeReplicas(mayGiveUp)
+	shouldWait, err := n.asBroker.probeReplicas(mayGiveUp)
 	for shouldWait && err != nil && n.env.Monotonic() < deadline {
 		time.Sleep(probeStep)
-		_, err = n.probeReplicas(mayGiveUp)
+		_, err = n.asBroker.probeReplicas(mayGiveUp)
 	}
 	return err
 }
 
 // probeReplicas fails while the wait for the replicas goes on. shouldWait is set if a leader's response is due.
-func (n *Node) probeReplicas(mayGiveUp bool) (shouldWait bool, err error) {
+func (n *brokerRole) probeReplicas(mayGiveUp bool) (shouldWait bool, err error) {
 	c := &n.catchUp
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +150,7 @@ func lowerLag(a, b int64) int64 {
 	return min(a, b)
 }
 
-func (n *Node) assignedReplicas() map[replicaID]bool {
+func (n *brokerRole) assignedReplicas() map[replicaID]bool {
 	assigned := map[replicaID]bool{}
 	for t := range n.Image().Topics.All() {
 		for i, p := range t.Partitions {
@@ -165,7 +165,7 @@ func (n *Node) assignedReplicas() map[replicaID]bool {
 // laggingReplicas returns the followers that are not in sync, with their lags, and asks for the targets that are
 // missing. It leaves out those that are offline or have no leader, and those that a reassignment is adding, since
 // the partition does not depend on them yet. The caller holds catchUp.mu.
-func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[storage.TopicPartition]lag) {
+func (n *brokerRole) laggingReplicas() (lagging []storage.TopicPartition, lags map[storage.TopicPartition]lag) {
 	id, lags := n.cfg.NodeID, map[storage.TopicPartition]lag{}
 	unasked := map[int32][]followed{}
 	for t := range n.Image().Topics.All() {
@@ -198,7 +198,7 @@ func (n *Node) laggingReplicas() (lagging []storage.TopicPartition, lags map[sto
 }
 
 // lagOf measures one replica. The caller holds catchUp.mu.
-func (n *Node) lagOf(f followed) (behind lag, isOffline bool) {
+func (n *brokerRole) lagOf(f followed) (behind lag, isOffline bool) {
 	behind = lag{-1, -1, -1}
 	local, err := n.replicas.Partition(f.TopicPartition)
 	if err != nil {
@@ -217,7 +217,7 @@ func (n *Node) lagOf(f followed) (behind lag, isOffline bool) {
 }
 
 // askTargets sends a leader one request at a time. The next probe repeats what has failed. The caller holds catchUp.mu.
-func (n *Node) askTargets(leader int32, logs []followed) {
+func (n *brokerRole) askTargets(leader int32, logs []followed) {
 	c := &n.catchUp
 	if c.asking[leader] {
 		return

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/logging/logattr"
-	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -32,37 +30,14 @@ func (n *Node) Start(onStarted func(error)) {
 	n.space.Start()
 	n.quorum.Start()
 	n.serveEarlyListeners()
-	if n.controllerRegistration != nil {
-		n.loader.AddPublisher(n.controllerRegistration, n.balancer)
+	if n.asController != nil {
+		n.asController.start()
 	}
-	if n.broker == nil {
+	if n.asBroker != nil {
+		n.asBroker.start(onStarted)
+	} else {
 		n.finishStart(onStarted)
-		return
 	}
-	n.logs.Load(func(err error) {
-		if err != nil {
-			onStarted(err)
-			return
-		}
-		n.startBroker(onStarted)
-	})
-}
-
-// startBroker registers the broker, and serves clients once the controller has unfenced it.
-func (n *Node) startBroker(onStarted func(error)) {
-	if n.isStopping() {
-		onStarted(errStopping)
-		return
-	}
-	n.broker.Lifecycle().SetPreviousEpoch(n.completeEpoch())
-	n.broker.Start(func(err error) {
-		if err != nil {
-			onStarted(err)
-			return
-		}
-		n.server.ServeAll(server.OnBroker)
-		n.finishStart(onStarted)
-	})
 }
 
 func (n *Node) finishStart(onStarted func(error)) {
@@ -70,9 +45,6 @@ func (n *Node) finishStart(onStarted func(error)) {
 	n.env.Logger().Info("Kafka Server started", "node", n.cfg.NodeID)
 	onStarted(nil)
 }
-
-// controlledShutdownTimeout bounds the wait for the controller to move this broker's leaderships.
-const controlledShutdownTimeout = 5 * time.Minute
 
 // Shutdown shuts the node down cleanly and calls done. The broker first hands over its leaderships.
 // The quorum stops last.
@@ -91,56 +63,25 @@ func (n *Node) Shutdown(done func()) {
 		return
 	}
 	n.space.Stop()
-	if n.broker == nil {
+	if n.asBroker != nil {
+		n.asBroker.shutDown()
+	} else {
 		n.shutDownQuorum()
-		return
 	}
-	timeout := controlledShutdownTimeout
-	if !n.cfg.Bool("controlled.shutdown.enable") {
-		timeout = time.Millisecond
-	}
-	n.broker.Shutdown(timeout, func() {
-		n.server.Close(server.OnBroker)
-		n.mirrors.Close()
-		n.tier.Close()
-		if n.leadership != nil {
-			n.leadership.Close()
-		}
-		n.coordinators.Close(func() { n.groups.Close(func() { n.env.Go("close logs", n.closeLogs) }) })
-	})
-}
-
-// closeLogs checkpoints and closes the partition logs, and then shuts the quorum down. It blocks on
-// the disk, so it runs as a background job.
-func (n *Node) closeLogs() {
-	logger := n.env.Logger()
-	n.alterISR.Close()
-	n.repairs.Close()
-	if err := n.replicas.Close(); err != nil {
-		logger.Warn("Cannot write the high watermark checkpoint; consumers may wait longer after the next start", "error", err)
-	}
-	if err := n.logs.Shutdown(n.broker.Epoch()); err != nil {
-		logger.Warn("Cannot close some logs cleanly; the next start recovers them", "error", err)
-	}
-	n.logEnds.Invalidate() // the clean-shutdown markers take over
-	n.closeLogEnds()
-	n.shutDownQuorum()
 }
 
 // shutDownQuorum stops the quorum and then the controller. The controller listeners stay open until
 // the quorum has stopped, so that a resigning leader can learn of its successor.
 func (n *Node) shutDownQuorum() {
-	n.closeReports()
-	n.closeBalancer()
+	if n.asController != nil {
+		n.asController.closeHelpers()
+	}
 	for _, c := range n.channels {
 		c.Close()
 	}
-	if n.controllerRegistration != nil {
-		n.controllerRegistration.Close(nil)
-	}
 	n.loader.Close(nil)
 	finish := func() {
-		if n.broker == nil {
+		if n.asBroker == nil {
 			n.logs.Abandon() // a dedicated controller has no logs; only unlock its directories
 		}
 		n.space.Close()
@@ -158,11 +99,11 @@ func (n *Node) shutDownQuorum() {
 	}
 	n.quorum.Shutdown(func() {
 		n.server.Close()
-		if n.ctrl == nil {
+		if n.asController == nil {
 			finish()
 			return
 		}
-		n.ctrl.Shutdown(finish)
+		n.asController.ctrl.Shutdown(finish)
 	})
 }
 
@@ -181,10 +122,10 @@ func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPar
 	case isLast:
 		n.onFault(fmt.Errorf("no working directory is left in log.dirs (%s): %w. Repair the disks and restart the node",
 			strings.Join(n.cfg.LogDirs, ", "), err))
-	case n.broker != nil:
-		n.broker.Lifecycle().DirectoryOffline(id)
+	case n.asBroker != nil:
+		n.asBroker.broker.Lifecycle().DirectoryOffline(id)
 		// Take the partitions offline in a background job. That needs their locks, and a request
 		// that holds such a lock may be blocked on the failed disk.
-		n.env.Go("partitions-offline", func() { n.replicas.Offline(logs, futures) })
+		n.env.Go("partitions-offline", func() { n.asBroker.replicas.Offline(logs, futures) })
 	}
 }

@@ -131,7 +131,7 @@ func (n *Node) BootstrapAddresses() (addresses []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	endpoints := n.advertisedEndpoints()
-	if n.broker == nil {
+	if n.asBroker == nil {
 		endpoints = n.controllerEndpoints()
 	}
 	for _, e := range endpoints {

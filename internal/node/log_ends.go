@@ -35,7 +35,7 @@ func (n *Node) openLogEnds(dirs []logdir.DirectoryOptions) {
 
 // completeEpoch returns the previous broker epoch if the loaded logs have all records of that
 // incarnation, and -1 otherwise.
-func (n *Node) completeEpoch() int64 {
+func (n *brokerRole) completeEpoch() int64 {
 	if len(n.logs.DirectoryIDs()) < len(n.cfg.LogDirs) {
 		n.logEnds.Invalidate()
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // newMirrors creates the broker's part in mirroring.
-func (n *Node) newMirrors(controller mirror.Controller) *mirror.Service {
+func (n *brokerRole) newMirrors(controller mirror.Controller) *mirror.Service {
 	return mirror.New(mirror.Options{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, Replicas: n.replicas, Controller: controller,
 		Groups: n.groups, PeerDialer: n.brokerDialer(), Conditions: n.conditions, IsStrict: n.isStrict,
@@ -17,6 +17,3 @@ func (n *Node) newMirrors(controller mirror.Controller) *mirror.Service {
 		},
 	})
 }
-
-// Mirrors returns the broker's part in mirroring, or nil without the broker role.
-func (n *Node) Mirrors() *mirror.Service { return n.mirrors }

@@ -9,29 +9,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ottla-io/ottla/internal/broker"
-	"github.com/ottla-io/ottla/internal/broker/alterpartition"
 	"github.com/ottla-io/ottla/internal/broker/channel"
-	"github.com/ottla-io/ottla/internal/broker/coordhost"
-	"github.com/ottla-io/ottla/internal/broker/lifecycle"
-	"github.com/ottla-io/ottla/internal/broker/replaced"
-	"github.com/ottla-io/ottla/internal/broker/report"
-	"github.com/ottla-io/ottla/internal/broker/usage"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/controller"
-	"github.com/ottla-io/ottla/internal/controller/balancer"
-	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/limits/quota"
-	"github.com/ottla-io/ottla/internal/mirror"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/replica"
-	"github.com/ottla-io/ottla/internal/replica/repair"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/server/authz"
@@ -82,38 +69,25 @@ type Node struct {
 	sleeper      env.Sleeper      // nil in the simulator
 	memory       env.MemoryOpener // nil if the system has no shared memory
 
-	logEnds            *logends.Table // may be nil
-	cleanShutdownEpoch int64          // from the clean-shutdown markers, or -1
+	logEnds *logends.Table // may be nil
 
-	incarnation            uuid.UUID        // the broker's incarnation id
-	ensemble               *format.Ensemble // the node's directories, with the ids from their meta.properties
-	logs                   *logdir.Manager
-	metadataDirLock        io.Closer // nil if the metadata directory is in log.dirs
-	quorum                 *raft.Quorum
-	ctrl                   *controller.Controller // nil without the controller role
-	loader                 *image.Loader
-	channels               []*channel.Manager
-	controllerRegistration *lifecycle.ControllerRegistration // nil without the controller role
-	replicas               *replica.Manager
-	repairs                *repair.Manager
-	tier                   *tiered.Manager // nil without tiered storage
-	coordinators           *coordhost.Host
-	alterISR               *alterpartition.Manager
-	groups                 *group.Service
-	broker                 *broker.Broker     // nil without the broker role
-	reporter               *report.Reporter   // nil without the broker role
-	reportRelay            *report.Relay      // nil without the controller role
-	balancer               *balancer.Balancer // nil without the controller role
-	usage                  *usage.Agent       // nil without the broker role
-	mirrors                *mirror.Service    // nil without the broker role
-	server                 *server.Server
-	telemetry              *telemetry.Service // nil without a collector
+	asBroker     *brokerRole     // nil without that role, and until it is wired
+	asController *controllerRole // the same
 
-	catchUp    catchUp
+	incarnation     uuid.UUID        // the broker's incarnation id
+	ensemble        *format.Ensemble // the node's directories, with the ids from their meta.properties
+	logs            *logdir.Manager
+	metadataDirLock io.Closer // nil if the metadata directory is in log.dirs
+	quorum          *raft.Quorum
+	loader          *image.Loader
+	channels        []*channel.Manager
+	tier            *tiered.Manager // nil without tiered storage
+	server          *server.Server
+	telemetry       *telemetry.Service // nil without a collector
+
 	conditions *condition.Set
-	hasPeers   atomic.Bool     // the metadata has listed another broker
-	space      *space.Monitor  // nil if the reserve is off
-	leadership *replaced.Watch // nil without the broker role, or if the check is off
+	hasPeers   atomic.Bool    // the metadata has listed another broker
+	space      *space.Monitor // nil if the reserve is off
 
 	security      *security.Endpoints
 	authorizer    *authz.Authorizer // nil without authorization
@@ -265,8 +239,8 @@ func (n *Node) HasMetadata() bool { return n.loader != nil && n.loader.HasCaught
 // imageInEffect returns the image that requests are handled with. The broker's is briefly behind the loader's, and
 // a client that has been told of a feature level must find it in effect.
 func (n *Node) imageInEffect() *image.Image {
-	if n.broker != nil && n.broker.Image() != image.Empty {
-		return n.broker.Image()
+	if b := n.Broker(); b != nil && b.Image() != image.Empty {
+		return b.Image()
 	}
 	return n.Image()
 }
@@ -278,17 +252,8 @@ func (n *Node) Address(listener string) string {
 	return n.addresses[listener]
 }
 
-// Broker returns the broker, or nil without the broker role.
-func (n *Node) Broker() *broker.Broker { return n.broker }
-
-// Replicas returns the replica manager, or nil without the broker role.
-func (n *Node) Replicas() *replica.Manager { return n.replicas }
-
 // Quorum returns the node's Raft client.
 func (n *Node) Quorum() *raft.Quorum { return n.quorum }
-
-// Controller returns the controller, or nil without the controller role.
-func (n *Node) Controller() *controller.Controller { return n.ctrl }
 
 // Server returns the node's listeners.
 func (n *Node) Server() *server.Server { return n.server }
@@ -309,8 +274,8 @@ func (n *Node) NotReady() error {
 	if err := n.settings.dynamic.notReady(); err != nil {
 		return err
 	}
-	if n.broker != nil {
-		return cmp.Or(n.broker.NotReady(), n.unfitToServe())
+	if b := n.asBroker; b != nil {
+		return cmp.Or(b.broker.NotReady(), b.unfitToServe())
 	}
 	switch leader := n.quorum.LeaderAndEpoch(); {
 	case leader.LeaderID < 0:

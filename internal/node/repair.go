@@ -6,7 +6,7 @@ import (
 )
 
 // newRepairs creates the component that finds and repairs damage in the broker's logs.
-func (n *Node) newRepairs() *repair.Manager {
+func (n *brokerRole) newRepairs() *repair.Manager {
 	return repair.New(repair.Options{
 		Env: n.env, Config: n.cfg, Dialer: n.brokerDialer(), Replicas: n.replicas, Logs: n.logs, Conditions: n.conditions,
 		Image:          n.Image,

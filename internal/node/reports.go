@@ -13,15 +13,15 @@ func (n *Node) reportNetwork() report.Network {
 }
 
 // newReporter creates the part of the broker that tells the controllers about faults.
-func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
+func (n *brokerRole) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 	o := report.Options{
 		Network: n.reportNetwork(), BrokerEpoch: n.brokerEpoch, Conditions: n.conditions,
 		ReportLogs: n.reportsLogs(), Replicas: n.replicas, Image: n.broker.Image, LogDirs: n.logs.DirectoryIDs(),
 		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading,
 		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.Lifecycle().HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
 	}
-	if n.ctrl != nil {
-		o.Local = n.onReport
+	if n.asController != nil {
+		o.Local = n.asController.onReport
 	}
 	return report.NewReporter(o)
 }
@@ -32,7 +32,7 @@ func (n *Node) reportsLogs() bool { return n.cfg.Bool("ottla.unclean.recovery.en
 // tells the controller if the broker's previous process was killed.
 type suspicionRelay struct {
 	channel.Sender
-	n *Node
+	n *brokerRole
 }
 
 func (c suspicionRelay) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
@@ -46,22 +46,3 @@ func (c suspicionRelay) Send(ctx *rpc.Context, req protocol.Request, version int
 		done(resp, err)
 	})
 }
-
-// onReport handles a broker's report on a controller.
-func (n *Node) onReport(req *protocol.ReportRequest) *protocol.ReportResponse {
-	n.reportRelay.Forward(req)
-	return n.ctrl.Report(req)
-}
-
-// closeReports stops sending and relaying reports.
-func (n *Node) closeReports() {
-	if n.reporter != nil {
-		n.reporter.Close()
-	}
-	if n.reportRelay != nil {
-		n.reportRelay.Close()
-	}
-}
-
-// Reporter returns the broker's reporter of faults, or nil without the broker role.
-func (n *Node) Reporter() *report.Reporter { return n.reporter }

@@ -15,9 +15,9 @@ func (n *Node) Tier() *tiered.Manager { return n.tier }
 
 // brokerPublishers returns the image publishers of the broker role. Tiered storage comes last,
 // because it looks up the replicas that the broker's publishers create.
-func (n *Node) brokerPublishers() []image.Publisher {
+func (n *brokerRole) brokerPublishers() []image.Publisher {
 	publishers := append([]image.Publisher{n.mirrors.Guard()}, n.broker.Publishers()...)
-	publishers = append(publishers, &hazardPublisher{n: n}, n.reporter.Publisher(), n.usage, n.mirrors, &n.applied)
+	publishers = append(publishers, &hazardPublisher{n: n.Node}, n.reporter.Publisher(), n.usage, n.mirrors, &n.applied)
 	if n.tier != nil {
 		publishers = append(publishers, n.tier)
 	}
@@ -31,15 +31,15 @@ func (n *Node) brokerPublishers() []image.Publisher {
 type tierHost struct{ n *Node }
 
 func (h tierHost) Send(to int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	h.n.coordinators.Send(to, req, version, done)
+	h.n.asBroker.coordinators.Send(to, req, version, done)
 }
 
 func (h tierHost) RunsOttla(broker int32, done func(bool, error)) {
-	h.n.coordinators.RunsOttla(broker, done)
+	h.n.asBroker.coordinators.RunsOttla(broker, done)
 }
 
 func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
-	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
+	h.n.asBroker.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
 }
 
 // MetadataHighWatermark asks the active controller for the high watermark of the metadata log.
@@ -49,16 +49,16 @@ func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, 
 // ready. That value is recent enough: the controller's refusal and the successful heartbeats both
 // show that the broker is not cut off from the controller.
 func (h tierHost) MetadataHighWatermark(done func(int64, error)) {
-	h.n.broker.MetadataHighWatermark(func(end int64, err error) {
+	h.n.asBroker.broker.MetadataHighWatermark(func(end int64, err error) {
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			end, err = h.n.quorum.HighWatermark(), h.n.broker.NotReady()
+			end, err = h.n.quorum.HighWatermark(), h.n.asBroker.broker.NotReady()
 		}
 		done(end, err)
 	})
 }
 
 func (h tierHost) Replica(id catalog.PartitionID) tiered.Replica {
-	if p, err := h.n.replicas.PartitionByID(id.TopicID, id.Partition); err == nil {
+	if p, err := h.n.asBroker.replicas.PartitionByID(id.TopicID, id.Partition); err == nil {
 		return p
 	}
 	return nil
