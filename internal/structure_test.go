@@ -206,6 +206,7 @@ broker/lifecycle, config, metadata < strimzi;
 cli/nodes, cluster, strimzi, raft/recovery < cli/serve < cli/migrate < cli;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;
+NONE < /site;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
@@ -253,7 +254,7 @@ var dependencies = map[string]struct {
 
 	"github.com/prometheus/client_golang": {[]string{"observe/monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
 	"github.com/prometheus/client_model":  {[]string{"observe/monitor"}, "the samples that client_golang encodes"},
-	"golang.org/x/net":                    {[]string{"observe/console", "observe/monitor", "strimzi"}, "a listener with a connection limit"},
+	"golang.org/x/net":                    {[]string{"observe/console", "observe/monitor", "strimzi", "/site"}, "a listener with a connection limit; parsing the built site"},
 	"github.com/prometheus/procfs":        {[]string{"observe/monitor"}, "disk I/O of the process"},
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4":           {[]string{"security/certs"}, "JKS stores"},

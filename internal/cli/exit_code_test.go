@@ -162,6 +162,8 @@ var exitCases = []exitCase{
 	{1, noScript, "health", `solo-0`},
 	{1, noScript, "explain partition t1-0 >full", `no space left`},
 	{1, noScript, "explain group g0", `solo`},
+	{1, noScript, "explain topic solo", `Left out: the clients: broker 3`},
+	{1, noScript, "narrow: explain user limited", `need Describe on the cluster`},
 	{1, noScript, "explain broker 1 >full", `no space left`},
 	{1, noScript, "explain quorum >full", `no space left`},
 	{1, noScript, "explain problems >full", `no space left`},

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/traffic"
 	"github.com/ottla-io/ottla/internal/uuid"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -53,6 +54,7 @@ var privateTrials = map[int]trial{
 	20322: denied("broker", 4, &protocol.DescribeLogDirsRequest{}),
 	20325: denied("broker", 4, &protocol.DescribeLogDirsRequest{}),
 	20323: tryMinISR,
+	20380: tryTraffic,
 	20324: tryShareState,
 	20331: denied("controller", 1, with(protocol.NewBrokerHeartbeatRequest(), func(r *protocol.BrokerHeartbeatRequest) { r.SetClock(time.Now()) })),
 	20333: denied("controller", 1, protocol.NewBrokerHeartbeatRequest()),
@@ -216,6 +218,18 @@ func tryHealth(w *world, user string) {
 	}
 	if got := report(user, ofGroup); strings.Contains(got, "a-topic") || strings.Contains(got, "a-group") || strings.Contains(got, "Layout") {
 		w.t.Errorf("%s sees the group: %s", user, got)
+	}
+}
+
+func tryTraffic(w *world, user string) {
+	for _, query := range []string{`{}`, `{"Topic":"a-topic"}`, `{"User":"User:admin"}`} {
+		req := protocol.NewDescribeClusterRequest()
+		req.UnknownTags = []wire.Tag{{Number: traffic.Tag, Value: []byte(query)}}
+		var got traffic.Report
+		check(w.t, json.Unmarshal(wire.TagValue(w.send("broker", user, req, 1).(*protocol.DescribeClusterResponse).UnknownTags, traffic.Tag), &got))
+		if !reflect.DeepEqual(got, traffic.Report{Denied: true}) {
+			w.t.Errorf("%s asks %s, and gets %+v", user, query, got)
+		}
 	}
 }
 

@@ -173,7 +173,8 @@ func (c *comparison) endRound() {
 		}
 	}
 	c.doubtful += count
-	switch next := c.round.Next(); {
+	next := c.round.Next()
+	switch {
 	case count > 0 && (lacksTombstone || !c.damageMayHideTombstones(last)):
 		c.done(verdict{}, fmt.Errorf("broker %d, the leader, lacks %d records that this replica has at offsets %d to %d; check its disk",
 			c.leader, count, first, last))
