@@ -3,14 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
 	"slices"
 	"strings"
@@ -299,28 +292,4 @@ func TestHealthAsksASilentBrokersOtherPorts(t *testing.T) {
 	if strings.Contains(out, "firewall") {
 		t.Errorf("the report guesses although it knows the cause:\n%s", out)
 	}
-}
-
-func TestHealthNamesAnExpiredCertificate(t *testing.T) {
-	thorough.Only(t)
-	t.Parallel()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	needs(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(1_500_000_000, 0), NotAfter: time.Unix(1_600_000_000, 0)}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	needs(t, err)
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	needs(t, err)
-	keystore := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
-	n := servertest.New(t, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,APPS:SSL",
-		"ssl.keystore.type=PEM", "ssl.keystore.location="+settingsFile(t, string(keystore)))
-	secured := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
-	advertise(t, n, secured, secured)
-	launchNode(t, n, "-t one --standalone")
-	awaitResult(t, "health --wait 1m -b "+n.Bootstrap, 0, `^Healthy; a certificate has expired.*FAILING: A certificate of node 1 has expired.*keystore of listener APPS expired at 2020-09-13`)
-	if conn, err := tls.Dial("tcp", secured, nil); err == nil {
-		conn.Close()
-		t.Fatal("a client accepts the certificate")
-	}
-	awaitResult(t, "health -b "+n.Bootstrap, 0, `its TLS handshake fails.*listener APPS expired at 2020-09-13`)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/ottla-io/ottla/test/console/shop"
@@ -66,7 +67,45 @@ func TestProcessesBesideKafka(t *testing.T) {
 	v := visit(t, broker)
 	v.await("/quorum", "runs Apache Kafka")
 	v.await("/", "Healthy", "leads 2 of 2 voters")
+	awaitAgreement(t, v, brokers[0].Bootstrap, "healthy", "note different_releases")
+	v.await("/problems", "unknown (Apache Kafka, or an Ottla that does not report it) on node 101")
 	visit(t, controller).await("/brokers/1", "Log directories")
 	kafka.Kill()
 	v.await("/quorum", "The quorum is lost: 1 of 2", "no response for")
+}
+
+func TestProcessesGetOneVerdict(t *testing.T) {
+	controllers, brokers := servertest.Nodes(t, 3, 2, "ottla.console.listener=127.0.0.1:0", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=300")
+	var servers []*servertest.Server
+	for _, n := range append(brokers, controllers...) {
+		n.Format(t)
+		servers = append(servers, n.Launch(t))
+	}
+	bootstrap, ofBroker, ofController := brokers[0].Bootstrap, visit(t, servers[0]), visit(t, servers[2])
+	agree := func(status, finding string) {
+		t.Helper()
+		awaitAgreement(t, ofBroker, bootstrap, status, finding)
+		awaitAgreement(t, ofController, bootstrap, status, finding)
+	}
+	servers[1].WaitFor(t, servertest.Started)
+	_, err := servertest.Ottla(t, "topics", "--create", "--topic", "solo", "--replica-assignment", "2", "--bootstrap-server", bootstrap)
+	shop.Check(t, err)
+	for _, victim := range []struct {
+		node    *servertest.Cluster
+		server  *servertest.Server
+		finding string
+	}{{brokers[1], servers[1], "outage broker_down 2 1 [solo-0]"}, {controllers[2], servers[4], "degraded voter_behind 103"}} {
+		victim.server.Signal(syscall.SIGSTOP)
+		agree("unhealthy", victim.finding)
+		victim.server.Signal(syscall.SIGCONT)
+		agree("healthy", "")
+		victim.server.Kill()
+		agree("unhealthy", victim.finding)
+		victim.server = victim.node.Launch(t)
+		agree("healthy", "")
+		servers[4] = victim.server
+	}
+	servers[3].Kill()
+	servers[4].Kill()
+	agree("unhealthy", "outage no_active_controller")
 }

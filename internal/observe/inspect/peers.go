@@ -19,6 +19,8 @@ const (
 	// silenceTTL is how long a failed request makes later ones fail at once, while a probe checks the
 	// node in the background. So only the first page waits for a frozen node.
 	silenceTTL = 5 * time.Second
+	// probePatience is how long a request waits for that probe, so that a node that is back is not called silent once more.
+	probePatience = 100 * time.Millisecond
 	// unsupportedTTL is how long a node without the API gets no query: Kafka logs an error each time.
 	unsupportedTTL = 5 * time.Minute
 )
@@ -130,7 +132,7 @@ func (i *Inspector) send(ctx context.Context, node int32, req protocol.Request, 
 func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req protocol.Request, version int16) (protocol.Response, error) {
 	p, err := i.peer(node, req.APIKey(), lane)
 	if err == nil {
-		err = p.admit()
+		err = p.admit(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -141,8 +143,26 @@ func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req pro
 	return r.Value, cmp.Or(err, r.Err)
 }
 
-// admit fails for a node that was silent a moment ago, and has it probed.
-func (p *peer) admit() error {
+// admit fails for a node that was silent a moment ago, unless a probe shows at once that it is back.
+func (p *peer) admit(ctx context.Context) error {
+	if p.silence() == nil {
+		return nil
+	}
+	if p.probing.CompareAndSwap(false, true) {
+		ctx, cancel := context.WithTimeout(ctx, probePatience)
+		defer cancel()
+		_, _ = Await(ctx, func(done func(error)) { // the probe notes its outcome
+			p.probe(func(err error) {
+				p.probing.Store(false)
+				done(err)
+			})
+		})
+	}
+	return p.silence()
+}
+
+// silence returns the error of a node that was silent a moment ago, or nil.
+func (p *peer) silence() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(p.failedAt) > silenceTTL {
@@ -150,9 +170,6 @@ func (p *peer) admit() error {
 	}
 	if p.silentSince.IsZero() {
 		return nil
-	}
-	if !p.probing.Swap(true) {
-		p.probe(func(error) { p.probing.Store(false) })
 	}
 	return SilentError{p.silentSince}
 }
