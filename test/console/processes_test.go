@@ -81,7 +81,8 @@ func TestProcessesGetOneVerdict(t *testing.T) {
 		n.Format(t)
 		servers = append(servers, n.Launch(t))
 	}
-	bootstrap, ofBroker, ofController := brokers[0].Bootstrap, visit(t, servers[0]), visit(t, servers[2])
+	bootstrap := brokers[0].Bootstrap
+	ofBroker, ofController := visit(t, servers[0]), visit(t, servers[2])
 	agree := func(status, finding string) {
 		t.Helper()
 		awaitAgreement(t, ofBroker, bootstrap, status, finding)

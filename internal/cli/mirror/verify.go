@@ -49,7 +49,7 @@ func (r *run) verify(ctx context.Context) error {
 		return err
 	}
 	if m.HiddenTopics > 0 && len(only) == 0 {
-		return fmt.Errorf("mirror %s has topics that you may not describe; get Read and DescribeConfigs on them, or name the others with --topic", m.Name)
+		return fmt.Errorf("verify needs Read and DescribeConfigs on each topic, and mirror %s has some that you may not describe; get those rights, or name the others with --topic", m.Name)
 	}
 	for _, name := range only {
 		if !slices.ContainsFunc(m.Topics, func(t mirrorapi.Topic) bool { return t.Name == name }) {

@@ -79,7 +79,7 @@ func (s *Survey) countBrokers() *BrokerCounts {
 	return &counts
 }
 
-// Headline is the verdict in one sentence, such as "Healthy: controller 1 leads 3 of 3 voters; 3 of 3 brokers serving; 9 partitions."
+// Headline is the verdict in one sentence, such as "Healthy: controller 1 leads 3 of 3 voters; 3 of 3 brokers serving; 9 partitions".
 func (v Verdict) Headline() string {
 	var parts []string
 	if q := v.Quorum; q != nil && q.Leader != nil {
