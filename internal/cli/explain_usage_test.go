@@ -46,7 +46,9 @@ func TestExplainTopicNamesItsClients(t *testing.T) {
 	since := time.Now()
 	poll.Until(t, time.Minute, "a later request of the idle consumer", func() bool {
 		var doc struct {
-			Items []struct{ Reads []struct{ LastRequest time.Time } }
+			Items []struct {
+				Reads []struct{ LastRequest time.Time }
+			}
 		}
 		_, out, _ := typed(t, "ottla explain topic orders --json"+at)
 		needs(t, json.Unmarshal([]byte(out), &doc))
@@ -77,7 +79,9 @@ func TestExplainShowsOnlyWhatTheUserMaySee(t *testing.T) {
 		ottlatest.Allow("shop", "All", ottlatest.OnTopic("*")), ottlatest.Allow("shop", "All", ottlatest.OnGroup("*")),
 		ottlatest.Allow("viewer", "Describe", ottlatest.OnCluster()), ottlatest.Allow("viewer", "Describe", ottlatest.OnTopic("open")),
 		ottlatest.Allow("narrow", "Describe", ottlatest.OnTopic("open")))
-	as := func(user string) string { return " -b " + c.BootstrapServers() + " --command-config " + loginFile(t, user, "secret") }
+	as := func(user string) string {
+		return " -b " + c.BootstrapServers() + " --command-config " + loginFile(t, user, "secret")
+	}
 	shop := newClient(t, c, loggedInAs("shop", "first"), kgo.ClientID("till"), kgo.ConsumerGroup("secret-group"), kgo.ConsumeTopics("open"))
 	needs(t, shop.ProduceSync(t.Context(), &kgo.Record{Topic: "open"}, &kgo.Record{Topic: "secret-topic"}).FirstErr())
 	needs(t, shop.PollFetches(t.Context()).Err())

@@ -12,8 +12,9 @@ import (
 )
 
 var (
-	orders, refunds, deleted = uuid.UUID{1}, uuid.UUID{2}, uuid.UUID{3}
-	start                    = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	orders, refunds = uuid.UUID{1}, uuid.UUID{2}
+	deleted         = uuid.UUID{3}
+	start           = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
 func newTable(limits Limits) *Table {
