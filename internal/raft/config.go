@@ -29,6 +29,9 @@ type Config struct {
 	// AutoJoin makes a controller outside the voter set ask to be added
 	// (controller.quorum.auto.join.enable).
 	AutoJoin bool
+	// WaitsForSetUp delays the warnings of a node that has never seen a quorum. A long
+	// initial.broker.registration.timeout.ms says that the other hosts may come much later.
+	WaitsForSetUp bool
 	// StaticVoters is controller.quorum.voters. It applies while kraft.version is 0.
 	StaticVoters []Voter
 	// Bootstrap lists the addresses at which to look for the leader:
@@ -113,6 +116,7 @@ func ConfigFrom(n *config.Node, clusterID string, directoryID uuid.UUID) Config 
 		c.Listeners = voterset.ControllerEndpoints(n)
 		c.AutoJoin = n.Bool("controller.quorum.auto.join.enable")
 	}
+	c.WaitsForSetUp = n.Duration("initial.broker.registration.timeout.ms") >= rpc.SetUpPatience
 	c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")
 	c.ElectionBackoffMax = n.Duration("controller.quorum.election.backoff.max.ms")
 	c.FetchTimeout, c.RequestTimeout = n.Duration("controller.quorum.fetch.timeout.ms"), n.Duration("controller.quorum.request.timeout.ms")

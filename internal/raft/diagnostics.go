@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // These constants set when a node logs that it cannot reach a leader. It logs once at INFO after
@@ -128,8 +129,12 @@ func (q *Quorum) reportUnreachable(to destination, err error) {
 	for _, address := range slices.Sorted(maps.Keys(d.lastErrors)) {
 		tried = append(tried, fmt.Sprintf("%s (%v)", address, d.lastErrors[address]))
 	}
-	if now < d.failingSince+unreachableWarnAfter {
-		d.nextReportAt = d.failingSince + unreachableWarnAfter
+	warnAt := d.failingSince + unreachableWarnAfter
+	if q.isSettingUp() {
+		warnAt = d.failingSince + rpc.SetUpPatience
+	}
+	if now < warnAt {
+		d.nextReportAt = min(warnAt, now+unreachableWarnInterval)
 		q.logger.Info("Cannot reach a quorum leader yet", "tried", strings.Join(tried, ", "))
 		return
 	}
@@ -137,6 +142,9 @@ func (q *Quorum) reportUnreachable(to destination, err error) {
 	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable",
 		"tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
 }
+
+// isSettingUp reports whether the node waits for its first quorum, and was told that this can take long. Any goroutine may call it.
+func (q *Quorum) isSettingUp() bool { return q.cfg.WaitsForSetUp && q.LeaderAndEpoch().Epoch == 0 }
 
 // reportInconsistentLeader logs a leader and epoch that contradict this node's state.
 func (q *Quorum) reportInconsistentLeader(leaderID, epoch int32) {

@@ -106,6 +106,7 @@ func Open(e env.Env, cfg Config) (*Quorum, error) {
 		return nil, errors.Join(fmt.Errorf("open metadata log: %w", err), segments.Close())
 	}
 	cfg.Dialer.Traffic = &q.Counters.Channel
+	cfg.Dialer.IsSettingUp = q.isSettingUp
 	q.net = newRPCTransport(e, cfg.Dialer, cfg.NodeID)
 	return q, nil
 }

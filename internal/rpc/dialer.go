@@ -27,6 +27,8 @@ type Dialer struct {
 	// AnyRelease makes the handshake work with a Kafka that is older than KRaft. It then carries no
 	// protocol.Lineage, so the client must send nothing whose order matters.
 	AnyRelease bool
+	// IsSettingUp, if set, reports whether the peers may not be installed yet. Any goroutine calls it.
+	IsSettingUp func() bool
 }
 
 // Peer describes the node that a client talks to.

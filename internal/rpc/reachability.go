@@ -13,6 +13,8 @@ const (
 	// unreachableAfter is how long connection attempts may fail before that is worth a warning. A
 	// peer that restarts is normally back sooner.
 	unreachableAfter = 30 * time.Second
+	// SetUpPatience takes its place while a person may still be installing a new cluster's hosts.
+	SetUpPatience = 10 * time.Minute
 	// outageGap separates two outages of a client that sends rarely. It is longer than the default
 	// limit of one connection attempt.
 	outageGap = time.Minute
@@ -48,7 +50,11 @@ func (c *Client) logFailedAttempt(err error) {
 		*o = outage{active: true, first: now}
 	}
 	o.last = now
-	if !o.warned && now-o.first >= unreachableAfter {
+	patience := unreachableAfter
+	if c.dialer.IsSettingUp != nil && c.dialer.IsSettingUp() {
+		patience = SetUpPatience
+	}
+	if !o.warned && now-o.first >= patience {
 		o.warned = true
 		c.e.Logger().Warn("Another node is unreachable; check that it is running, and its address",
 			"peer", c.peerName(), "address", c.addr, "for", (now - o.first).Round(time.Second), "error", err)

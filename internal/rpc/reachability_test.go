@@ -28,3 +28,19 @@ func TestUnreachablePeerIsLoggedOnceAndLate(t *testing.T) {
 		t.Errorf("%d warnings after two minutes, want one that names the peer", n)
 	}
 }
+
+func TestAPeerThatIsBeingSetUpGetsLonger(t *testing.T) {
+	var trace strings.Builder
+	w := sim.NewWorld(1, sim.Options{Trace: &trace})
+	w.NewNode("a") // it never listens
+	client := Dialer{IsSettingUp: func() bool { return true }}.NewClient(w.NewNode("b"), Peer{Address: At("a:9093")})
+	for minute := 1; minute <= 11; minute++ {
+		for range 6 {
+			client.Send(protocol.NewMetadataRequest(), 12, time.Second, func(protocol.Response, error) {})
+			w.RunFor(10 * time.Second)
+		}
+		if hasWarned := strings.Contains(trace.String(), "Another node is unreachable"); hasWarned != (minute > 10) {
+			t.Fatalf("after %d minutes, warned: %t", minute, hasWarned)
+		}
+	}
+}

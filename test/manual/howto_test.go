@@ -206,6 +206,7 @@ func (w *walkthrough) restart() {
 		w.run(2, ready)
 	}
 	w.upgrade(2)
+	w.block("Upgrade", 3) // a sample of the output, and no command
 }
 
 func (w *walkthrough) finishMigration() {

@@ -13,14 +13,13 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 const (
 	askInterval    = 500 * time.Millisecond
 	reportInterval = time.Minute
-	// warnAfter leaves a person the time to set up the other hosts.
-	warnAfter = 10 * time.Minute
 )
 
 // Await lets an undecided controller wait until the others' answers decide whether it founds the cluster, and stores
@@ -91,7 +90,7 @@ func (a *asker) askUntilDecided(log *slog.Logger, signals <-chan os.Signal) (ans
 
 func reportWait(log *slog.Logger, missing string, waited time.Duration) {
 	systemd.Status("Waiting for " + missing)
-	if waited < warnAfter {
+	if waited < rpc.SetUpPatience {
 		log.Info("Waiting for the other controllers before founding the cluster", "missing", missing)
 		return
 	}

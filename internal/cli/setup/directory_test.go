@@ -198,7 +198,8 @@ func TestRenewalChangesOnlyCertificates(t *testing.T) {
 func TestANewBrokerInheritsEdits(t *testing.T) {
 	dir := newCluster(t, "a b c")
 	last := filepath.Join(dir, "c", settingsFile)
-	write(t, last, read(t, last)+"log.retention.hours=5\nbroker.rack=r3\nnode.id = \\\n  30\n")
+	edited := read(t, last) + "log.retention.hours=5\nbroker.rack=r3\nnode.id = \\\n  30"
+	write(t, last, "\ufeff"+strings.ReplaceAll(edited, "\n", "\r\n")) // as Windows saves it
 	before := contents(t, dir)
 	_, err := tryInit(dir, "d")
 	wantError(t, err, "d needs one too")

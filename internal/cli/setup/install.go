@@ -11,9 +11,9 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -238,15 +238,16 @@ func (in *installation) planSettings() (*config.Node, error) {
 	return config.Load(source, next)
 }
 
-var defaultDataLine = regexp.MustCompile(`(?m)^log\.dirs=` + defaultDataDir + `(\r?)$`)
-
 // relocate moves the default paths into the directory of a user without root.
 func (in *installation) relocate(text []byte) []byte {
 	if in.to == systemDir {
 		return text
 	}
-	text = bytes.ReplaceAll(text, []byte("="+systemDir+"/"), []byte("="+in.to+"/"))
-	return defaultDataLine.ReplaceAll(text, []byte("log.dirs="+in.installed("data")+"$1"))
+	text = bytes.ReplaceAll(editable(text), []byte(systemDir+"/"), []byte(in.to+"/"))
+	if strings.TrimSpace(property(text, "log.dirs")) == defaultDataDir {
+		text = setProperty(text, "log.dirs", in.installed("data"))
+	}
+	return text
 }
 
 func digest(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }

@@ -102,7 +102,7 @@ func (d *directory) settings(h *host, m *model) ([]byte, error) {
 		return nil, missingRack(h)
 	}
 	title := func(h *host) []byte { return fmt.Appendf(nil, "# %s, node %d of", h.Name, h.ID) }
-	text := bytes.Replace(m.text, title(m.host), title(h), 1)
+	text := bytes.Replace(editable(m.text), title(m.host), title(h), 1)
 	text = setProperty(text, "process.roles", "broker")
 	text = setProperty(text, "node.id", fmt.Sprint(h.ID))
 	text = setProperty(text, "listeners", m.listenersFor(h, m.cfg.Listeners))
@@ -146,8 +146,17 @@ func property(text []byte, key string) (value string) {
 	return value
 }
 
+// editable returns a properties file without a byte order mark, and with Unix line ends.
+func editable(text []byte) []byte {
+	if decoded, err := config.DecodeText(text); err == nil { // loading it reports the error
+		text = decoded
+	}
+	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
+}
+
 // setProperty writes a value, which is already escaped, in place of all entries of its key, or else at the end. All other lines stay.
 func setProperty(text []byte, key, value string) []byte {
+	text = editable(text)
 	lines := slices.Collect(strings.Lines(strings.TrimRight(string(text), "\n") + "\n"))
 	entries, _ := config.ParseProperties("", text)
 	replacement := key + "=" + value + "\n"
