@@ -17,7 +17,8 @@ import (
 
 // BenchmarkSortedPages loads pages of a cluster with 20,000 topics and 10,000 groups, each of which reads two of them.
 func BenchmarkSortedPages(b *testing.B) {
-	const topics, groups, committers = 20_000, 10_000, 50
+	const topics, groups = 20_000, 10_000
+	const committers = 50
 	c := startCluster(b, cluster.Options{Brokers: 3, IsTemporary: true})
 	v, client := openConsole(b, c, "127.0.0.1:0"), manualClient(b, c)
 	admin := kadm.NewClient(client)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestLagWithoutASoundCommit(t *testing.T) {
@@ -39,6 +41,28 @@ func TestLagWithoutASoundCommit(t *testing.T) {
 	shop.Check(t, err)
 	v.await("/group?id=manual", "15 deleted unread")
 	v.await("/topics/orders", "4 groups", "1 below the start", "1,515")
+}
+
+func TestLagOfGroupsWithManyOffsets(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1, IsTemporary: true})
+	v, client := openConsole(t, c, "127.0.0.1:0"), manualClient(t, c)
+	shop.CreateTopic(t, client, "wide", 2000)
+	produceTo(t, client, "wide", 1999, 7)
+	var offsets kadm.Offsets
+	for partition := range int32(2000) {
+		offsets.AddOffset("wide", partition, 0, -1)
+	}
+	for i := range 45 {
+		shop.Eventually(t, func() error { return kadm.NewClient(client).CommitAllOffsets(t.Context(), fmt.Sprint("g", i), offsets) })
+	}
+	shop.Eventually(t, func() error {
+		if known := strings.Count(v.await("/groups.json"), `"Lag":7,`); known != 45 {
+			return fmt.Errorf("%d of 45 groups have their lag", known)
+		}
+		return nil
+	})
 }
 
 func TestLagOfAShareGroupIsListed(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -110,28 +109,29 @@ func (h *lastHour) addLatency(of scope, title string) {
 		add("Median", "second", h.Intervals, slowest(func(s *samples.Sample) amount.Of[time.Duration] { return s.WriteMedian })))
 }
 
-// spans are the minutes that a chart can show.
-var spans = []int{5, 15, 30, 60}
+// spans are the times that a chart can show.
+var spans = []time.Duration{5 * time.Minute, 15 * time.Minute, 30 * time.Minute, time.Hour}
+
+func minutesOf(span time.Duration) string { return fmt.Sprint(span.Minutes()) }
 
 // lastHour returns the frame of a page's charts: the span that the URL names, or else the shortest that has all samples.
 func (r *request) lastHour(of scope) *lastHour {
 	read := r.c.hours.get(r, of)
-	minutes := spans[slices.IndexFunc(spans, func(m int) bool { return time.Duration(m)*time.Minute >= read.Covered() })]
+	span := spans[slices.IndexFunc(spans, func(s time.Duration) bool { return s >= read.Covered() })]
 	if text := r.query.Get("minutes"); text != "" {
-		if chosen, _ := strconv.Atoi(text); slices.Contains(spans, chosen) {
-			minutes = chosen
+		if at := slices.IndexFunc(spans, func(s time.Duration) bool { return minutesOf(s) == text }); at >= 0 {
+			span = spans[at]
 		} else {
 			r.refusal = fmt.Sprintf("minutes=%.50q is no span of the charts. Use 5, 15, 30 or 60.", text)
 		}
 	}
-	span := time.Duration(minutes) * time.Minute
 	from := read.End.Add(-span)
 	h := &lastHour{
 		FromMs: from.UnixMilli(), IntervalMs: samples.Interval.Milliseconds(), Notes: slices.Clone(read.notes),
 		Times: timeTicks(from, read.End), Intervals: last(read.Intervals, int(span/samples.Interval)),
 	}
-	for _, m := range spans {
-		h.Spans = append(h.Spans, menuItem{Text: fmt.Sprint(m, " min"), URL: r.with("minutes", strconv.Itoa(m)), Current: m == minutes})
+	for _, s := range spans {
+		h.Spans = append(h.Spans, menuItem{Text: minutesOf(s) + " min", URL: r.with("minutes", minutesOf(s)), Current: s == span})
 	}
 	if r.access.MayCluster(acl.Describe) {
 		h.addMarks(r.recent())

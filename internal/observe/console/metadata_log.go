@@ -74,7 +74,8 @@ func (r *request) metadataLog() page {
 	skipped := sort.Search(len(found.entries), func(i int) bool { return !from.after(found.entries[i]) })
 	if entries := found.entries[skipped:]; len(entries) > 0 {
 		p.First, p.Last = entries[0].offset, entries[len(entries)-1].offset
-		if r.selectRows(&p, entries, broker); p.Older == "" && skipped == 0 && p.First > p.LogStart {
+		r.selectRows(&p, entries, broker)
+		if p.Older == "" && skipped == 0 && p.First > p.LogStart {
 			p.Older = r.with("to", fmt.Sprint(p.First-1))
 		}
 	}

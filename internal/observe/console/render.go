@@ -75,9 +75,8 @@ func (r *request) frame(p page) response {
 	if r.wantsJSON() {
 		body, err := json.Marshal(struct {
 			provenance
-			Gaps []string `json:",omitempty"`
 			Data any
-		}{from, p.Gaps, p.data})
+		}{from, p.data})
 		if err != nil {
 			return internalError(err.Error())
 		}

@@ -109,9 +109,8 @@ type builder func(*request) page
 type page struct {
 	Title    string
 	Parents  []link
-	Command  string   // that shows the same
-	Gaps     []string // what the page could not check, if its data has no field for that
-	Still    bool     // the browser does not refresh it
+	Command  string // that shows the same
+	Still    bool   // the browser does not refresh it
 	template string
 	data     any // of the template, and of the JSON form
 	status   int

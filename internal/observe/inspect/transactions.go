@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -120,7 +121,7 @@ func (i *Inspector) held(ctx context.Context, f Filter) (Listing[HeldPartition],
 			producers[h.Producer.ID] = true
 		}
 	}
-	transactions := i.transactionsOfProducers(ctx, f.Viewer, producers)
+	transactions := i.transactionsOn(ctx, i.leadersOf([]string{txn.StateTopic}), transactionsBy{f.Viewer, producers})
 	for k, h := range all {
 		if h.Producer != nil {
 			all[k].Transaction = transactions[h.Producer.ID]
@@ -151,18 +152,16 @@ func (i *Inspector) heldPartitions(v Viewer) (all []HeldPartition) {
 	return all
 }
 
-// transactionsOfProducers leaves out those whose coordinator does not respond soon.
-func (i *Inspector) transactionsOfProducers(ctx context.Context, v Viewer, producers map[int64]bool) map[int64]*condition.Transaction {
-	if len(producers) == 0 {
+// transactionsOn asks some coordinators for the open transactions of producers. It leaves out those that do not respond soon.
+func (i *Inspector) transactionsOn(ctx context.Context, brokers []int32, by transactionsBy) map[int64]*condition.Transaction {
+	if len(by.Producers) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout/2)
+	ctx, cancel := context.WithTimeout(ctx, Timeout/4) // the caller's result is useful without them
 	defer cancel()
 	all := map[int64]*condition.Transaction{}
-	for _, reply := range openTransactions.AskAll(ctx, i, i.leadersOf([]string{txn.StateTopic}), transactionsBy{v, producers}) {
-		for id, t := range reply.Value {
-			all[id] = t
-		}
+	for _, reply := range openTransactions.AskAll(ctx, i, brokers, by) {
+		maps.Copy(all, reply.Value)
 	}
 	return all
 }
