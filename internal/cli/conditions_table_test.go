@@ -53,6 +53,8 @@ var forms = []form{
 	{"acls --list --topic a --topic b", `exit 0`, 0},
 	{"acls --add --allow-principal User:a --topic a --topic b", `exit 0`, changes | controller},
 	{"acls --remove --force --topic c --topic d", `exit 0`, changes | controller},
+	{"users add app", `SCRAM|the brokers' listeners`, changes},
+	{"users remove nobody", `has no password, ACL or quota`, changes | controller},
 	{"delegation-tokens --describe", `errors.(UnsupportedByAuthentication|DelegationTokenDisabled)Exception`, 0},
 	{"groups --list", `(g\d+ +Classic.*\n){$GROUPS}`, 0},
 	{"groups --list --share", `TYPE +PROTOCOL *\ns\d +Share`, 0},
@@ -166,7 +168,7 @@ var (
 		"share-groups", "console-share-consumer",
 	}
 	since28 = []string{
-		"get-offsets .*max-timestamp", "groups --list --share",
+		"get-offsets .*max-timestamp", "explain topic", "groups --list --share",
 		"client-metrics --describe", "cluster (unregister|safe-to-stop)", "explain quorum", "features .*--dry-run", "metadata-(shell|quorum [^-])",
 		"metadata-quorum --command", "transactions (list|describe|abort|find)",
 	}
