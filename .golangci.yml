@@ -42,7 +42,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: '(_test\.go|^cmd/|^bench/|^test/|^examples/|^ottlatest/|internal/(limits/admission|security|cli|cluster|observe/console|observe/inspect|env|node|protocol|sim)/)'
+      - path: '(_test\.go|^cmd/|^bench/|^test/|^examples/|^site/|^ottlatest/|internal/(limits/admission|security|cli|cluster|observe/console|observe/inspect|env|node|protocol|sim)/)'
         linters: [forbidigo]
       # These choose among constant messages, or test the escaping of a message.
       - path: '(internal/server/authz/audit|internal/telemetry/otlp/exporter|internal/cli/serve/log_test)\.go'
