@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,6 +54,38 @@ func TestForceMovesARunningGroup(t *testing.T) {
 			expectResult(t, reset+" --dry-run --force", 0, `g +t +0 +7\n$`)
 			expectResult(t, reset+" --execute --force", 0, `g +t +0 +7\n.*Removed 1 member from group "g"`)
 			awaitOffset(t, consumer, 7)
+		})
+	}
+}
+
+// The member acts as aiokafka does: when it finds itself removed, it commits its position without a member id.
+func TestForceFailsIfARemovedMemberOverwritesTheOffsets(t *testing.T) {
+	t.Parallel()
+	for name, v := range map[string]struct {
+		to    int64
+		delay string
+	}{"skip": {8, "0"}, "rewind": {2, "3000"}} {
+		t.Run(name, func(t *testing.T) {
+			if name == "rewind" {
+				thorough.Only(t) // each join waits for the delay
+			}
+			t.Parallel()
+			c := ottlatest.Start(t, ottlatest.Topic("t", 1), ottlatest.Setting("group.initial.rebalance.delay.ms", v.delay))
+			c.Produce("t", make([]ottlatest.Record, 10)...)
+			other := newClient(t, c)
+			commitOldPosition := sync.OnceFunc(func() {
+				req := kmsg.NewPtrOffsetCommitRequest()
+				req.Group = "g"
+				req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5, LeaderEpoch: -1}}}}
+				if _, err := req.RequestWith(t.Context(), other); err != nil {
+					t.Error(err)
+				}
+			})
+			consumer := newClient(t, c, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit(), kgo.HeartbeatInterval(500*time.Millisecond),
+				kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { commitOldPosition() }))
+			awaitOffset(t, consumer, 0)
+			reset := fmt.Sprintf("ottla consumer-groups --reset-offsets --group g --topic t --to-offset %d --execute --force -b %s", v.to, c.BootstrapServers())
+			expectResult(t, reset, 1, `t-0.*committed its old position over the new offset.*stop the members`)
 		})
 	}
 }

@@ -236,7 +236,7 @@ func (t *groupTool) executeReset(ctx context.Context, views []groupView, plan ma
 			return stored[id].Failures("partition")
 		}
 		if command.Given(t.cmd, "force") {
-			return admin.Done{}, t.commitByForce(ctx, n, id, commit)
+			return admin.Done{}, t.commitByForce(ctx, n, forcedReset{id, plan[id], stored[id], commit})
 		}
 		return admin.Done{}, commit()
 	})

@@ -19,7 +19,8 @@ import (
 
 // This file is --force. A coordinator takes offsets from a tool only while the group is empty. So the tool removes all
 // members, and commits before the first of them has noticed that and rejoined. A member that rejoins forgets its
-// positions, and reads the committed offsets. The accepted commit proves that the tool has won that race.
+// positions, and reads the committed offsets. The accepted commit proves that the tool has won that race. But some
+// clients of the classic protocol commit their old positions once more before they rejoin; reset_overwritten.go detects that.
 
 const (
 	// maxRaces bounds the times that a group's members are removed.
@@ -87,21 +88,33 @@ func (t *groupTool) describeAt(ctx context.Context, n admin.Node, id string) (gr
 	return out.Get(id)
 }
 
+// forcedReset is the reset of one group. Its commit sends the offsets that stored does not have as confirmed.
+type forcedReset struct {
+	id     string
+	to     targets
+	stored partitionResults
+	commit func() error
+}
+
 // commitByForce repeats a commit that a group's members stand in the way of. It removes nobody while the commit also
 // fails for another reason, such as a missing right.
-func (t *groupTool) commitByForce(ctx context.Context, n admin.Node, id string, commit func() error) error {
-	err := commit()
+func (t *groupTool) commitByForce(ctx context.Context, n admin.Node, r forcedReset) error {
+	isResumed := len(r.stored) > 0 // at a new coordinator, so the check of the offsets may be missing
+	err := r.commit()
+	if err == nil && isResumed {
+		err = t.checkOffsetsLast(ctx, n, r)
+	}
 	for race := 0; hasMembers(err); race++ {
 		if race == maxRaces {
 			return fmt.Errorf("its members have rejoined %d times before the new offsets were stored; stop them, and reset the group then", maxRaces)
 		}
 		if race > 0 {
-			t.Warn(fmt.Sprintf("trying group %q again", id), errors.New("a member has rejoined before the new offsets were stored"))
-			if err := t.settle(ctx, n, id); err != nil {
+			t.Warn(fmt.Sprintf("trying group %q again", r.id), errors.New("a member has rejoined before the new offsets were stored"))
+			if err := t.settle(ctx, n, r.id); err != nil {
 				return err
 			}
 		}
-		err = t.race(ctx, n, id, commit)
+		err = t.race(ctx, n, r)
 	}
 	return err
 }
@@ -114,8 +127,8 @@ func hasMembers(err error) bool {
 }
 
 // race removes a group's members, and commits.
-func (t *groupTool) race(ctx context.Context, n admin.Node, id string, commit func() error) error {
-	v, err := t.describeAt(ctx, n, id)
+func (t *groupTool) race(ctx context.Context, n admin.Node, r forcedReset) error {
+	v, err := t.describeAt(ctx, n, r.id)
 	if err != nil {
 		return err
 	}
@@ -123,22 +136,25 @@ func (t *groupTool) race(ctx context.Context, n admin.Node, id string, commit fu
 	removed := make(chan struct{})
 	go func() {
 		defer close(removed)
-		removalErr = t.removeMembers(ctx, n, id, v.members)
+		removalErr = t.removeMembers(ctx, n, r.id, v.members)
 	}()
 	select {
 	case <-removed:
 	case <-time.After(headStart):
 	}
-	err = commit()
+	err = r.commit()
 	<-removed
 	if hasMembers(err) && removalErr != nil {
 		return fmt.Errorf("cannot remove its members: %w", removalErr)
 	}
 	if hasMembers(err) { // the commit may have overtaken the removal
-		err = commit()
+		err = r.commit()
+	}
+	if err == nil && !v.needsToSettle() {
+		err = t.checkOffsetsLast(ctx, n, r)
 	}
 	if err == nil && len(v.members) > 0 {
-		t.Tell("Removed %s from group %q. Each rejoins at its next heartbeat, and goes on from the new offsets.", plural.Count(len(v.members), "member"), id)
+		t.Tell("Removed %s from group %q. Each rejoins at its next heartbeat, and goes on from the new offsets.", plural.Count(len(v.members), "member"), r.id)
 	}
 	return err
 }
