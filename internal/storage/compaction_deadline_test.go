@@ -2,10 +2,12 @@ package storage_test
 
 import (
 	"bytes"
+	"maps"
 	"path"
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -115,6 +117,39 @@ func TestAQuietLogErasesAValueAndThenItsKey(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestALogInTheJournalLeavesItWhenItGetsADeadline(t *testing.T) {
+	c := newCompactingNode(t, map[string]string{"flush.messages": "1"}, func(o *logdir.ManagerOptions) { o.JournalBytes = 1 << 20 })
+	l := c.log("t")
+	c.putAhead(l, "other", []byte("early"), 0)
+	c.putAhead(l, "other", []byte("early"), 0)
+	c.own = maps.Clone(c.own)
+	c.own["max.compaction.lag.ms"] = "30000"
+	c.do(func() { c.m.Configure("t", 1, config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own}) })
+	c.putAhead(l, "customer-42", []byte("address"), 0)
+	if l.DurableEnd() != 3 {
+		t.Errorf("the log is durable up to offset %d", l.DurableEnd())
+	}
+	c.putAhead(l, "customer-42", nil, 0)
+	c.w.RunFor(2 * time.Minute)
+	c.expectInFiles("after two minutes", "address", false)
+}
+
+func TestTheLargestTimestampIsThatOfARemainingRecord(t *testing.T) {
+	c := newCompactingNode(t, withDeadline, defaultBackoff)
+	l := c.log("t")
+	for i, key := range []string{"a", "newest", "b"} {
+		c.putAhead(l, key, []byte("v"), time.Duration(i%2)*time.Second)
+	}
+	c.putAhead(l, "erased", nil, time.Minute)
+	c.w.RunFor(time.Hour)
+	c.expectInFiles("after an hour", "erased", false)
+	c.do(func() {
+		if found, ok, err := l.MaxTimestamp(); !ok || err != nil || found.Offset != 1 {
+			t.Errorf("found %+v, %v: %v", found, ok, err)
+		}
+	})
 }
 
 func TestWithoutADeadlineAQuietLogIsLeftAlone(t *testing.T) {

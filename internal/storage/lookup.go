@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/index"
@@ -97,6 +98,38 @@ func (l *Log) maxTimestamp(v view) (TimestampOffset, bool, error) {
 	if err != nil {
 		return TimestampOffset{}, false, err
 	}
-	return s.Search(position, size, func(h record.Batch) bool { return h.MaxTimestamp() == largest.Timestamp },
+	found, ok, err := s.Search(position, size, func(h record.Batch) bool { return h.MaxTimestamp() == largest.Timestamp },
 		func(_, timestamp int64) bool { return timestamp == largest.Timestamp })
+	if ok || err != nil {
+		return found, ok, err
+	}
+	return l.maxRemainingTimestamp(v)
+}
+
+// maxRemainingTimestamp is maxTimestamp for a log whose largest timestamp belongs to a batch that compaction has
+// emptied. The indexes do not know the next largest, so it reads the headers of the segments that may have it.
+func (l *Log) maxRemainingTimestamp(v view) (TimestampOffset, bool, error) {
+	bestSegment, best := 0, int64(-1)
+	for i, s := range slices.Backward(v.segments) {
+		largest, err := l.largestTimestamp(s)
+		if err != nil {
+			return TimestampOffset{}, false, err
+		}
+		if largest.Timestamp < best {
+			continue
+		}
+		size, _ := v.bounds(i)
+		remaining, err := s.LargestRecordTimestamp(size)
+		if err != nil {
+			return TimestampOffset{}, false, err
+		}
+		if remaining >= best {
+			bestSegment, best = i, remaining
+		}
+	}
+	if best < 0 {
+		return TimestampOffset{}, false, nil
+	}
+	size, _ := v.bounds(bestSegment)
+	return v.segments[bestSegment].FirstAt(best, 0, size)
 }

@@ -121,6 +121,19 @@ func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) 
 		func(offset, timestamp int64) bool { return timestamp >= ms && offset >= start })
 }
 
+// LargestRecordTimestamp returns the largest timestamp in the first size bytes, or -1. Unlike MaxTimestamp, it
+// leaves out the batches without records.
+func (s *Segment) LargestRecordTimestamp(size int64) (int64, error) {
+	largest := int64(-1)
+	_, _, err := s.Search(0, size, func(h record.Batch) bool {
+		if h.IsLegacy() || h.Count() > 0 {
+			largest = max(largest, h.MaxTimestamp())
+		}
+		return false
+	}, nil)
+	return largest, err
+}
+
 // Search finds the first record between position and size for which matches is true. It reads the
 // records of a batch only if mayHave is true for the batch's header.
 func (s *Segment) Search(
