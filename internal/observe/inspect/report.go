@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -68,15 +67,15 @@ func (i *Inspector) answer(ctx context.Context, viewer Viewer, query condition.Q
 }
 
 // askVoters gets the reports of some voters for a tool, which a firewall or another login often keeps from the controllers.
+// It asks for a voter's clients only after its status, so that a silent voter costs one timeout and not two.
 func (i *Inspector) askVoters(ctx context.Context, access *rpc.Context, wanted []int32) (all []condition.Relayed) {
 	voters := slices.DeleteFunc(i.n.Quorum().Voters().IDs(), func(id int32) bool { return !slices.Contains(wanted, id) })
-	var clients []Reply[*condition.Clients]
-	var asking sync.WaitGroup
-	asking.Go(func() { clients = Clients.AskAll(ctx, i, voters, struct{}{}) })
-	statuses := Status.AskAll(ctx, i, voters, nil)
-	asking.Wait()
-	for k, status := range statuses {
-		all = append(all, i.Relay(access, status, clients[k].Value))
+	for _, status := range Status.AskAll(ctx, i, voters, nil) {
+		var clients *condition.Clients
+		if status.Err == nil {
+			clients, _ = Clients.Ask(ctx, i, status.Node, struct{}{}) // a survey says that they are missing
+		}
+		all = append(all, i.Relay(access, status, clients))
 	}
 	return all
 }
