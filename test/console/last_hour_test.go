@@ -82,6 +82,11 @@ func TestTheLastHourIsThereOnArrival(t *testing.T) {
 	})
 	v.await("/topics.json?q=idle", `"BytesIn":0,"BytesOut":0`)
 
+	v.awaitSeries("/overview.json", "unhealthy Unwritable", func(counts []amount.Of[float64]) bool { return counts[len(counts)-1] == amount.Exactly(0.0) })
+	v.lab("fill disk", 2)
+	client.Produce(t.Context(), &kgo.Record{Topic: "idle"}, nil)
+	v.awaitSeries("/overview.json", "unhealthy Unwritable", func(counts []amount.Of[float64]) bool { return counts[len(counts)-1].Value() >= 1 })
+
 	// The broker's samples die with it, so what the others have becomes a lower bound.
 	v.lab("kill", 2)
 	v.awaitSeries("/overview.json", "unhealthy Offline", func(counts []amount.Of[float64]) bool { return counts[len(counts)-1].Value() == 1 })

@@ -59,8 +59,9 @@ func (r *request) clusterHour() *lastHour {
 	h := r.lastHour(scope{})
 	h.addTraffic(scope{})
 	h.addLatency(scope{}, "Write latency of the slowest broker")
-	h.Charts = append(h.Charts, newChart("unhealthy", "Under-replicated and offline partitions", decimal).
+	h.Charts = append(h.Charts, newChart("unhealthy", "Unhealthy partitions", decimal).
 		add("Under-replicated", "warn", h.Intervals, countOf(func(p *samples.Partitions) int64 { return p.UnderReplicated })).
+		add("Unwritable", "first", h.Intervals, samples.Joined.Unwritable).
 		add("Offline", "bad", h.Intervals, countOf(func(p *samples.Partitions) int64 { return p.Offline })))
 	return h
 }

@@ -116,6 +116,9 @@ func (s *sampler) take(now time.Duration) (sample samples.Sample, busy []samples
 		Serving:     len(serving), IsServing: slices.Contains(serving, s.n.ID()), Partitions: s.partitions(img),
 	}
 	if s.n.Broker() != nil {
+		for _, indexes := range s.n.Unwritable() {
+			sample.Unwritable += int64(len(indexes))
+		}
 		for id, c := range s.n.Replicas().TakeBusyTopics() {
 			traffic := samples.Traffic{RecordsIn: c.MessagesIn, BytesIn: c.BytesIn, RecordsOut: c.MessagesOut, BytesOut: c.BytesOut}
 			busy = append(busy, samples.TopicTraffic{ID: id, Traffic: traffic})

@@ -63,6 +63,15 @@ func (j Joined) Rate(count func(*Sample) int64) amount.Of[float64] {
 	return amount.Exactly(math.Round(100*sum) / 100).PartialIf(isPartial)
 }
 
+// Unwritable adds up the leaders' counts.
+func (j Joined) Unwritable() amount.Of[float64] {
+	var sum int64
+	for _, s := range j {
+		sum += s.Unwritable
+	}
+	return amount.Exactly(float64(sum)).PartialIf(len(j) == 0 || j.LacksBroker())
+}
+
 // Slowest returns the largest of one time of the samples, in milliseconds.
 func (j Joined) Slowest(of func(*Sample) amount.Of[time.Duration]) (ms amount.Of[float64]) {
 	for _, s := range j {

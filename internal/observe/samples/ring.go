@@ -45,6 +45,8 @@ type Sample struct {
 	// IsTopicUnknown is set in the sample of one topic that may have been busy, but not among the first MaxTopics.
 	IsTopicUnknown bool  `json:",omitempty"`
 	ReplicatedIn   int64 `json:",omitempty"` // bytes
+	// Unwritable counts the partitions that this node led at the interval's end, and whose disk was full or hung.
+	Unwritable int64 `json:",omitempty"`
 	// The times of Produce requests. They are unknown if there was none.
 	WriteMedian, WriteP99 amount.Of[time.Duration] `json:",omitzero"`
 
