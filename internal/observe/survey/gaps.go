@@ -28,6 +28,8 @@ func (s *Survey) noteMissingReports() {
 		case n.Report != nil, n.IsController && reports[n.ID] != nil:
 		case n.IsController && n.Failure != nil && s.isFollowing(n.ID):
 			s.skip("the conditions of controller %d: %s %s", n.ID, n.Address, n.Failure)
+		case n.Obstacle != "" && !n.IsController:
+			s.skip("the conditions, the clients and the groups of broker %d: %s", n.ID, n.Obstacle)
 		case n.Obstacle != "":
 			s.skip("the conditions of node %d: %s", n.ID, n.Obstacle)
 		case n.IsDenied && n.IsController:
