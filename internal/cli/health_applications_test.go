@@ -197,9 +197,9 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 		`NOTE: Group "sluggish" keeps rebalancing` + rest + `rebalances in the last` + rest + `client "sluggish" at 127.0.0.1 has left` + rest + `max.poll.interval.ms`,
 		`FAILING: Client "huge" is being refused: UNKNOWN_SERVER_ERROR for group "huge"` + rest + `150\d{4} bytes.*1048588` + rest + `max.message.bytes of the topic __consumer_offsets`,
 		`NOTE: Group "poisoned" is stuck at offset 5 of orders-\d` + rest + `has been 5 for 1m` + rest + `of client "poisoned" at 127.0.0.1, which has moved none` + rest +
-			`ottla consumer-groups --reset-offsets --group poisoned --topic orders:\d --to-offset 6 --execute --force`,
+			`ottla consumer-groups --reset-offsets --group poisoned --topic orders:\d --to-offset 6 --execute --force --bootstrap-server 127.0.0.1:\d+`,
 		`STATE\n  "poisoned" +1 +\d+ +orders-\d +1m +1m +stuck\n`,
-		`\n  "uneven" +1 +\d+ +orders-1 +1m +1m\n`,
+		`\n  "uneven" +1 +\d+ +orders-1 +1m +1m +reads only other partitions\n`,
 		`\n  "slow" +1 +\d+ +orders-\d +\w+ +1m\n`,
 		`\n  "blocked" +1 +\d+ +payments-0 +1m +1m +waits for the transaction of "forgetful", which began 1m\d*s? ago and times out in 8m`,
 	} {

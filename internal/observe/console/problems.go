@@ -29,6 +29,8 @@ type problem struct {
 	Tone, Title, URL string
 	Reason, Remedy   string
 	Affected         diagnosis.Affected
+	// Command applies the last remedy.
+	Command string `json:",omitempty"`
 	// PartitionsURL lists all affected partitions.
 	PartitionsURL string `json:",omitempty"`
 	// Row is the finding's row in the table of groups, or nil. With IsOnlyARow, the page shows nothing else of it.
@@ -108,6 +110,9 @@ func (r *request) problemOf(f diagnosis.Finding) problem {
 		p.URL = fmt.Sprintf("/brokers/%d", *f.Node)
 	case f.Node != nil:
 		p.URL = "/quorum"
+	}
+	if f.Command != nil {
+		p.Command = diagnosis.CommandLine(slices.Concat(f.Command, []string{"--bootstrap-server", r.brokerAddress()})...)
 	}
 	if f.Affected.Partitions > 0 {
 		p.PartitionsURL = "/problems/partitions?of=" + url.QueryEscape(nameOf(f))

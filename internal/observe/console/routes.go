@@ -292,12 +292,14 @@ func (r *request) without(keys ...string) string {
 
 // command is a tool's command line, with a broker of this cluster after the tool's name.
 func (r *request) command(tool string, args ...string) string {
-	addr := "HOST:PORT"
+	return strings.Join(append([]string{"ottla", tool, "--bootstrap-server", r.brokerAddress()}, args...), " ")
+}
+
+func (r *request) brokerAddress() string {
 	for b := range r.img.Cluster.Brokers() {
 		if len(b.Endpoints) > 0 && !b.Fenced {
-			addr = b.Endpoints[0].Address()
-			break
+			return b.Endpoints[0].Address()
 		}
 	}
-	return strings.Join(append([]string{"ottla", tool, "--bootstrap-server", addr}, args...), " ")
+	return "HOST:PORT"
 }

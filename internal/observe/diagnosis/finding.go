@@ -72,6 +72,9 @@ type Finding struct {
 	Evidence []string
 	Affected Affected
 	Remedies []string
+	// Command has the arguments of the ottla command that applies the last remedy, or is nil. It changes the cluster, so
+	// whoever shows it must add that cluster's address.
+	Command []string
 	// Next has the arguments of an ottla command that tells more and changes nothing. It is nil if there is no such command.
 	Next []string
 

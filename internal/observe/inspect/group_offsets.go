@@ -21,6 +21,7 @@ const (
 	Stuck      Mark = "stuck"
 	BeyondEnd  Mark = "beyond the end"
 	BelowStart Mark = "records deleted"
+	PassedOver Mark = "stands still"
 	NoCommit   Mark = "no commit"
 )
 
@@ -40,7 +41,7 @@ type GroupOffset struct {
 
 // severity does not rank a missing commit, which only matters as much as the lag that it leaves.
 func (o *GroupOffset) severity() int {
-	return slices.Index([]Mark{BelowStart, BeyondEnd, Stuck}, o.Mark)
+	return slices.Index([]Mark{PassedOver, BelowStart, BeyondEnd, Stuck}, o.Mark)
 }
 
 // WorstFirst is the order of a group's offsets that starts with those that are marked, and goes on by lag.
@@ -106,9 +107,14 @@ func (d *groupDescriber) annotate(o GroupOffset) GroupOffset {
 		m := d.out.Members[owners[0]]
 		o.Owners, o.Owner = len(owners), condition.Owner{Member: m.ID, Client: m.ClientID, Host: m.Host}
 	}
-	isStuckHere := func(b condition.Backlog) bool { return b.IsStuck && b.Topic == o.Topic && b.Partition == o.Partition }
-	if p := d.out.Progress; p != nil && slices.ContainsFunc(p.Backlogs, isStuckHere) {
-		o.Mark = Stuck
+	for _, b := range cmp.Or(d.out.Progress, new(condition.GroupProgress)).Backlogs {
+		switch {
+		case placeOf(b).TopicPartition != o.TopicPartition:
+		case b.IsStuck:
+			o.Mark = Stuck
+		case b.IsPassedOver() && o.Mark == "":
+			o.Mark = PassedOver
+		}
 	}
 	return o
 }
