@@ -34,6 +34,7 @@ func TestDrawing(t *testing.T) {
 	follower := barsAreInProportion(lab, view, topic, write)
 	columnsFitAPhone(view)
 	doubleClickStarts(lab, follower)
+	statesStayWholeOnAPhone(lab, view, follower)
 }
 
 func (b tab) number(script string) float64 {
@@ -129,6 +130,16 @@ func columnsFitAPhone(view tab) {
 		view.open(path)
 		view.await("tbody", text)
 		view.checkColumns(path)
+	}
+}
+
+func statesStayWholeOnAPhone(lab, view tab, broker string) {
+	lab.press("stop", broker, "stopped")
+	view.open("/problems/partitions?of=broker_down-" + broker)
+	view.await("tbody", "under-replicated")
+	view.checkColumns("the partitions of a finding")
+	if height := view.box("tbody .badge", "height"); height > 40 {
+		view.t.Errorf("a state is %.0f px high, which is more than two lines", height)
 	}
 }
 
