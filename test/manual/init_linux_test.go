@@ -146,3 +146,19 @@ func TestInitWithReplacedDisks(t *testing.T) {
 		t.Errorf("the cluster was founded %d times", founded)
 	}
 }
+
+// TestInitWithAGrownSingleNode makes kafka-1 a new machine after its settings have got further controllers, which are down.
+func TestInitWithAGrownSingleNode(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t, 1)
+	n.admin("ottla init kafka-1")
+	n.admin("scp -r kafka-1 kafka-1: && ssh kafka-1 sh kafka-1/install.sh --dir node", "1 of 1")
+	n.admin("ssh kafka-1 sh kafka-1/install.sh --dir node/", "The node runs")
+	n.switchOff("kafka-1")
+	n.boot("kafka-1")
+	n.admin("ottla init kafka-2 kafka-3")
+	n.refused(n.install("kafka-1"), "would found an empty cluster")
+	n.admin(`printf '%s\n' controller.quorum.bootstrap.servers=kafka-1:9093,kafka-2:9093,kafka-3:9093 controller.quorum.auto.join.enable=true >>kafka-1/server.properties`)
+	n.admin(n.install("kafka-1"), "once all other controllers run")
+	n.eventually("ssh kafka-1 grep -q Waiting.for.the.other.controllers /var/log/ottla.log")
+}

@@ -72,7 +72,7 @@ func (d *directory) printWarnings(w io.Writer) {
 	switch {
 	case len(d.Hosts) == 1 && d.isNew:
 		fmt.Fprintln(w, "Warning: a single node has no replica. It stops with its host, and loses its records with its disk. For production, name three hosts.")
-	case d.isSingle() && len(d.added) > 0 && !d.isNew:
+	case d.hasOneController && len(d.added) > 0 && !d.isNew:
 		fmt.Fprintf(w, "Warning: %s stays the only controller, and topics keep one replica. To change that, see %s\n",
 			d.Hosts[0].Name, command.ManualURL+"guide/operations.md#add-a-controller")
 	}

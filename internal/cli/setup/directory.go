@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -28,7 +29,13 @@ const (
 	keyStoreFile = "node.pem"
 	settingsFile = "server.properties"
 	installFile  = "install.sh"
+	// grownFile is in the directory of a single node once hosts have been added to it.
+	grownFile = "has-peers"
 )
+
+// ignoredByGit names the exceptions, because the guide also puts the applications' passwords into the directory.
+const ignoredByGit = "# Keys and passwords stay out of Git.\n*\n!*/\n!.gitignore\n" +
+	"!" + layoutFile + "\n!" + caFile + "\n!" + settingsFile + "\n!" + installFile + "\n!" + grownFile + "\n"
 
 const (
 	nodeName  = "ottla-node"
@@ -44,6 +51,8 @@ type directory struct {
 	isNew     bool
 	authority *certs.Authority
 	notAfter  time.Time // of the certificates that this run issues
+
+	hasOneController bool // also after the user's edits
 
 	added, issued []*host
 	plan          plan
@@ -108,12 +117,22 @@ func (d *directory) prepare(r *request, now time.Time) (err error) {
 	if d.added, err = d.extend(r); err != nil {
 		return err
 	}
+	for _, h := range d.added {
+		if exists(d.file(h.Name, settingsFile)) || exists(d.file(h.Name, installFile)) {
+			return fmt.Errorf("%s has the files of an earlier node, and %s would get the new id %d; move that directory away. Nothing was changed", d.file(h.Name), h.Name, h.ID)
+		}
+	}
+	d.hasOneController = d.isSingle() && (model == nil || model.err != nil || len(model.cfg.QuorumBootstrapServer) == 1)
 	text, err := json.MarshalIndent(d.layout, "", "  ")
 	if err != nil {
 		return err
 	}
 	d.plan.write(d.file(layoutFile), append(text, '\n'), 0o644)
-	d.plan.writeIfMissing(d.file(".gitignore"), fmt.Appendf(nil, "%s\n%s\n%s\n%s\n", lockFile, caKeyFile, adminFile, keyStoreFile), 0o644)
+	d.plan.writeIfMissing(d.file(".gitignore"), []byte(ignoredByGit), 0o644)
+	if d.isSingle() && len(d.Hosts) > 1 {
+		const why = "While this file exists, install.sh does not let this host found the cluster without asking other controllers.\n"
+		d.plan.writeIfMissing(d.file(d.Hosts[0].Name, grownFile), []byte(why), 0o644)
+	}
 	renewsAll := len(d.added) == 0
 	for _, h := range d.Hosts {
 		if renewsAll || slices.Contains(d.added, h) || len(r.names[h.Name]) > 0 {
@@ -144,7 +163,7 @@ func (d *directory) generate(now time.Time) (err error) {
 
 func (d *directory) load(now time.Time) error {
 	if err := d.loadLayout(); err != nil {
-		return fmt.Errorf("read %s: %w; restore it from a copy. Nothing was changed", d.file(layoutFile), err)
+		return fmt.Errorf("read %s: %w; correct it, or restore it from a copy. Nothing was changed", d.file(layoutFile), err)
 	}
 	key, keyErr := os.ReadFile(d.file(caKeyFile))
 	trusted, err := os.ReadFile(d.file(caFile))
@@ -166,6 +185,9 @@ func (d *directory) load(now time.Time) error {
 // loadLayout checks the names, because they become paths and words of a script.
 func (d *directory) loadLayout() error {
 	text, err := os.ReadFile(d.file(layoutFile))
+	if err == nil {
+		text, err = config.DecodeText(text)
+	}
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -257,5 +258,51 @@ func TestNoCertificateOutlivesItsCA(t *testing.T) {
 func TestTheUnitIsThePackages(t *testing.T) {
 	if read(t, "templates/"+unitFile) != read(t, "../../../packaging/linux/"+unitFile) {
 		t.Errorf("copy packaging/linux/%s to templates", unitFile)
+	}
+}
+
+func TestTheCostOfFsyncsIsTheManuals(t *testing.T) {
+	comment := strings.ReplaceAll(read(t, "templates/"+settingsFile), "\n# ", " ")
+	for partitions, words := range map[string]string{"1": "one partition", "100": "a hundred"} {
+		_, row, _ := strings.Cut(read(t, "../../../docs/performance.md"), "\n| 2 ms | "+partitions+" | ")
+		cells := strings.Split(strings.ReplaceAll(row, " |\n", " | "), " | ")
+		if want := cells[4] + " MB/s to " + words + " instead of " + cells[2]; !strings.Contains(comment, want) {
+			t.Errorf("the comment lacks %q", want)
+		}
+	}
+}
+
+func TestACorrectedNameAddsNoBroker(t *testing.T) {
+	dir := newCluster(t, "a b cc")
+	_, err := tryInit(dir, "a b c")
+	wantError(t, err, "lacks the controller cc")
+	runIn(t, dir, "a b")
+	runIn(t, dir, "a b cc c")
+}
+
+func TestARemovedHostReturnsWithANewID(t *testing.T) {
+	dir := newCluster(t, "a b c")
+	withoutD := strings.Replace(read(t, filepath.Join(dir, layoutFile)), `"lastBrokerId": 3`, `"lastBrokerId": 4`, 1)
+	last := filepath.Join(dir, "c", settingsFile)
+	write(t, last, strings.Replace(read(t, last), autoJoinComment, "", 1))
+	runIn(t, dir, "d")
+	write(t, filepath.Join(dir, layoutFile), "\ufeff"+withoutD) // as Windows saves it
+	_, err := tryInit(dir, "d")
+	wantError(t, err, "files of an earlier node")
+	check(t, os.RemoveAll(filepath.Join(dir, "d")))
+	runIn(t, dir, "d")
+	wantSettings(t, dir, "d", "node.id=5", "controller.quorum.auto.join.enable=")
+}
+
+func TestGitTakesNoSecret(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("this test needs git")
+	}
+	dir := newCluster(t, "a")
+	write(t, filepath.Join(dir, "shop.properties"), "a password")
+	out, err := exec.Command("sh", "-ec", `cd "$0"; git init -q; git ls-files --others --exclude-standard`, dir).Output()
+	check(t, err)
+	if got := strings.Join(strings.Fields(string(out)), " "); got != ".gitignore a/ca.pem a/install.sh a/server.properties ca.pem ottla-init.json" {
+		t.Errorf("Git would take %s", got)
 	}
 }

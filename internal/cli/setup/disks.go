@@ -51,10 +51,15 @@ func (in *installation) planDisks(cfg *config.Node) error {
 			in.report("%s is empty, so it gets formatted for the existing cluster.", dir)
 		}
 	}
-	if wasFormatted && isEmptyNode {
-		if err := in.checkRejoin(cfg); err != nil {
-			return err
-		}
+	in.receipt.IsOnlyController = cfg.HasRole(config.RoleController) && len(cfg.QuorumBootstrapServer) == 1
+	switch {
+	case isEmptyNode && wasFormatted:
+		err = in.checkRejoin(cfg)
+	case isEmptyNode:
+		err = in.checkFoundingAlone()
+	}
+	if err != nil {
+		return err
 	}
 	in.receipt.Mounts = map[string]string{}
 	for _, dir := range dataDirs(cfg) {
@@ -87,13 +92,24 @@ func (in *installation) checkReplaced(mounts *founding.Mounts, dir string) error
 
 // checkRejoin is for a host that has lost its metadata, and so can only join.
 func (in *installation) checkRejoin(cfg *config.Node) error {
-	if cfg.HasRole(config.RoleController) && len(cfg.QuorumBootstrapServer) == 1 {
+	if in.receipt.IsOnlyController {
 		return fmt.Errorf("the only controller has lost its metadata, so there is no cluster to join. Restore %s from a copy. "+
 			"To start an empty cluster instead, stop and empty any other broker, remove %s, and run this command again. Nothing was changed",
 			cfg.MetadataLogDir, in.installed(formattedFile))
 	}
 	in.report("This host founds no cluster again. If most controllers have lost their data, see %s", command.ManualURL+"guide/operations.md#recover-a-lost-quorum")
 	return nil
+}
+
+// checkFoundingAlone keeps a new machine from founding a cluster that has grown from a single node again.
+func (in *installation) checkFoundingAlone() error {
+	mark := filepath.Join(in.from, grownFile)
+	if !in.receipt.IsOnlyController || !exists(mark) {
+		return nil
+	}
+	return fmt.Errorf("%s names no other controller, so this host would found an empty cluster beside the hosts that were added to it. "+
+		"If some of them are controllers, add them to controller.quorum.bootstrap.servers; otherwise restore this host's data from a copy. "+
+		"If the cluster has never run, remove %s. Nothing was changed", filepath.Join(in.from, settingsFile), mark)
 }
 
 // checkEmpty keeps a mistyped directory, such as /data for /data/ottla, from being given to the node's user.

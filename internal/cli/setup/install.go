@@ -40,6 +40,8 @@ type receipt struct {
 	Settings string `json:"settings"`
 	// Mounts has the mount point under which each data directory was.
 	Mounts map[string]string `json:"mounts"`
+	// IsOnlyController tells install.sh that the settings name no controller to ask.
+	IsOnlyController bool `json:"onlyController"`
 }
 
 // installation is one run of install-files.
@@ -216,7 +218,13 @@ func (in *installation) planSettings() (*config.Node, error) {
 	in.receipt.Settings = digest(next)
 	switch {
 	case isMissing:
-	case bytes.Equal(current, next), digest(next) == last:
+	case bytes.Equal(current, next):
+		return config.Load(path, current)
+	case digest(next) == last:
+		if !in.isEditOf(next, current) {
+			return nil, fmt.Errorf("%s names neither this cluster nor its controllers, like the sample of a reinstalled package, which has no security; "+
+				"move it away to take %s, or make them equal. Nothing was changed", path, source)
+		}
 		return config.Load(path, current)
 	case last == "":
 		if err := in.checkUnused(path, current); err != nil {
@@ -236,6 +244,17 @@ func (in *installation) planSettings() (*config.Node, error) {
 		in.report("Replaced %s. If the node was running, restart it to apply the changes.", path)
 	}
 	return config.Load(source, next)
+}
+
+// isEditOf reports whether installed settings still have the cluster's id from the first comment, or one of the original's controllers.
+func (in *installation) isEditOf(original, installed []byte) bool {
+	controllers := func(text []byte) []string {
+		return strings.Fields(strings.ReplaceAll(property(text, "controller.quorum.bootstrap.servers"), ",", " "))
+	}
+	isOriginal := func(address string) bool {
+		return slices.Contains(controllers(original), address) && !strings.HasPrefix(address, "localhost:") // as in the sample
+	}
+	return bytes.Contains(editable(installed), []byte(in.clusterID)) || slices.ContainsFunc(controllers(installed), isOriginal)
 }
 
 // relocate moves the default paths into the directory of a user without root.

@@ -152,3 +152,30 @@ func TestASingleNodeIsFoundedOnce(t *testing.T) {
 	check(t, os.Remove(m.file(formattedFile)))
 	m.install()
 }
+
+func TestAGrownSingleNodeFoundsNoClusterAlone(t *testing.T) {
+	m := newMachine(t, "127.0.0.1")
+	runIn(t, m.cluster, "b c")
+	m.refuses("127.0.0.1", "would found an empty cluster", "--new-disk")
+	check(t, os.Remove(m.source(grownFile)))
+	m.install()
+	if receipt := read(t, m.file(receiptFile)); !strings.Contains(receipt, `"onlyController": true`) {
+		t.Errorf("install.sh would not found the cluster: %s", receipt)
+	}
+}
+
+func TestThePackagesSampleIsNoEdit(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	m.install()
+	installed := read(t, m.file(settingsFile))
+	write(t, m.file(settingsFile), strings.ReplaceAll(read(t, "../../../packaging/linux/"+settingsFile), defaultDataDir, m.file("data")))
+	m.refuses("127.0.0.1", "reinstalled package")
+	_, withoutTitle, _ := strings.Cut(installed, "\n")
+	for _, edit := range []string{withoutTitle, installed + "controller.quorum.bootstrap.servers=x:9093,y:9093,z:9093\n"} {
+		write(t, m.file(settingsFile), edit)
+		m.install()
+	}
+	check(t, os.Remove(m.file(settingsFile)))
+	m.install()
+	wantSettings(t, m.to, "", "inter.broker.listener.name=SSL")
+}

@@ -165,6 +165,9 @@ func (l *layout) isSingle() bool { return len(l.controllers()) == 1 }
 // extend adds what is new in a request, and returns the new hosts.
 func (l *layout) extend(r *request) (added []*host, err error) {
 	known := len(l.Hosts)
+	if err := l.checkRenaming(r); err != nil {
+		return nil, err
+	}
 	if err := l.addControllers(r); err != nil {
 		return nil, err
 	}
@@ -178,6 +181,25 @@ func (l *layout) extend(r *request) (added []*host, err error) {
 	}
 	added = l.Hosts[known:]
 	return added, cmp.Or(l.checkHosts(added), l.checkFlags(r, added), l.addNames(r))
+}
+
+// checkRenaming refuses the first command line with one name changed, as after a typo. The mistyped host would stay a controller.
+func (l *layout) checkRenaming(r *request) error {
+	named := slices.Concat(r.controllers, r.hosts)
+	isNew := func(name string) bool { return l.host(name) == nil }
+	firstNew := slices.IndexFunc(named, isNew)
+	repeated := slices.DeleteFunc(slices.Clone(named), isNew)
+	if firstNew < 0 || len(repeated) < combinedNodes-1 {
+		return nil
+	}
+	for _, h := range l.Hosts {
+		if h.IsController && !slices.Contains(named, h.Name) {
+			return fmt.Errorf("the command line has the new host %s, but lacks the controller %s, and ottla init replaces no host. "+
+				"To add a broker, name only that; to correct a mistyped name, see %s. Nothing was changed",
+				named[firstNew], h.Name, command.ManualURL+"guide/three-nodes.md#start-over")
+		}
+	}
+	return nil
 }
 
 func (l *layout) addControllers(r *request) error {

@@ -113,13 +113,14 @@ func (d *directory) settings(h *host, m *model) ([]byte, error) {
 	if h.DataDir != "" {
 		text = setProperty(text, "log.dirs", h.DataDir)
 	}
-	text = bytes.Replace(text, []byte(autoJoinLines), nil, 1)
+	text = bytes.Replace(text, []byte(autoJoinComment), nil, 1)
+	text = replaceProperty(text, "controller.quorum.auto.join.enable", "") // only for controllers
 	_, err := config.Load(d.file(h.Name, settingsFile), text)
 	return text, err
 }
 
-// autoJoinLines are those of the template that only a controller has.
-const autoJoinLines = "# A new controller, or one with a new disk, makes itself a voter.\ncontroller.quorum.auto.join.enable=true\n"
+// autoJoinComment is the template's comment that only a controller has.
+const autoJoinComment = "# A new controller, or one with a new disk, makes itself a voter.\n"
 
 // listenersFor leaves out the controller listeners. It puts h in place of each host, because two brokers must never advertise one address.
 func (m *model) listenersFor(h *host, listeners []config.Listener) string {
@@ -156,10 +157,13 @@ func editable(text []byte) []byte {
 
 // setProperty writes a value, which is already escaped, in place of all entries of its key, or else at the end. All other lines stay.
 func setProperty(text []byte, key, value string) []byte {
+	return replaceProperty(text, key, key+"="+value+"\n")
+}
+
+func replaceProperty(text []byte, key, replacement string) []byte {
 	text = editable(text)
 	lines := slices.Collect(strings.Lines(strings.TrimRight(string(text), "\n") + "\n"))
 	entries, _ := config.ParseProperties("", text)
-	replacement := key + "=" + value + "\n"
 	for _, e := range entries {
 		if e.Key != key {
 			continue

@@ -53,17 +53,20 @@ cd /
 # This step changes nothing if the files are for another host or cluster, or if a disk is not mounted.
 # shellcheck disable=SC2086 # $confirmed is a list of flags
 ottla install-files --from "$source" --to "$dir" --owner "$owner" --units "$units" --host {{.Name}} --cluster-id={{.ClusterID}} $confirmed
+dir=$(cd "$dir" && pwd -P) # is_running needs one spelling
 
 format() { $as_node ottla storage format --config "$dir/server.properties" --cluster-id={{.ClusterID}} "$@"; }
 if [ -e "$dir/formatted" ]; then
 	format --no-initial-controllers --ignore-formatted >/dev/null
-else
 {{- if and .IsSingle .IsController}}
+elif grep -q '"onlyController": true' "$dir/installed.json"; then # server.properties may have got further ones
 	format --standalone --ignore-formatted >/dev/null
-{{- else}}
+{{- end}}
+else
 	outlook=$(format --found-or-join)
 	echo "$outlook" | grep -v '^No answer' # the last step asks again
-{{- end}}
+fi
+if [ ! -e "$dir/formatted" ]; then
 	echo "While this file exists, install.sh lets this host join cluster {{.ClusterID}}, and never found it again." >"$dir/formatted"
 	sync "$dir/formatted" "$dir"
 fi
