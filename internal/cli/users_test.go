@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,6 +43,14 @@ func TestAUserFromAddToRemove(t *testing.T) {
 		asAdmin("users "+line, want)
 	}
 
+	asAdmin("users add shop.eu", "covers the topics and groups shop.eu.*")
+	asAdmin("users add shop.eu --prefix shop.eu.", "Created user shop.eu.")
+	asAdmin("users add team.a", "Created user team.a.")
+	asAdmin("users add team", "covers the topics and groups team.a.*")
+	asAdmin("acls --add --allow-principal User:old --operation All --topic shopping", "User:old")
+	r.await("ottla acls --list --command-config admin.properties", "User:old")
+	asAdmin("users add old --read-only", "It also has 1 ACL from before")
+
 	asAdmin("users add shop --new-password --file next.properties", "has a new password")
 	r.await("ottla topics --list --command-config shop.properties", "invalid credentials")
 	r.await("ottla topics --list --command-config next.properties", "shop.orders")
@@ -56,5 +65,29 @@ func TestAUserFromAddToRemove(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(r.dir, "*")) // the pattern is valid
 	if got := strings.ReplaceAll(strings.Join(files, " "), r.dir+"/", ""); got != "admin.properties next.properties shop.properties" {
 		t.Errorf("a refused command has left or removed a file: %s", got)
+	}
+}
+
+func TestAPasswordStaysIfItsSuccessorCannotBeWritten(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.TLS(), ottlatest.User("other", "secret"), ottlatest.Allow("other", "Read", ottlatest.OnTopic("t")))
+	file := filepath.Join(t.TempDir(), "shop.properties")
+	closed, out := io.Pipe()
+	_ = closed.Close() // it never fails
+	for _, step := range []struct {
+		args string
+		out  io.Writer
+		code int
+	}{
+		{"users add shop --file " + file + " --command-config " + c.ClientFile(), io.Discard, 0},
+		{"users add shop --new-password --command-config " + c.ClientFile(), out, 1},
+		{"users add later --command-config " + c.ClientFile(), io.Discard, 0}, // the broker then knows all earlier changes
+		{"topics --list --command-config " + file, io.Discard, 0},
+	} {
+		var errs strings.Builder
+		code := run(t.Context(), append(strings.Fields("ottla "+step.args), "-b", c.BootstrapServers()), strings.NewReader(""), step.out, &errs)
+		if code != step.code {
+			t.Fatalf("ottla %s exits with %d: %s", step.args, code, &errs)
+		}
 	}
 }

@@ -26,10 +26,10 @@ const (
 
 // clientFile is where a user's password goes. It is opened before the user is created.
 type clientFile struct {
-	library   string
-	out       io.Writer
-	file      *os.File // of --file
-	isWritten bool
+	library string
+	out     io.Writer
+	file    *os.File // of --file
+	isValid bool     // the cluster has the file's password
 }
 
 func openClientFile(s *command.Streams, cmd *cobra.Command) (*clientFile, error) {
@@ -74,17 +74,16 @@ func (c *clientFile) write(l *login) error {
 	if err == nil && c.file != nil {
 		err = c.file.Sync()
 	}
-	c.isWritten = err == nil
 	return err
 }
 
-// discardIfEmpty closes the file, and removes it if the command has failed before the password was in it.
-func (c *clientFile) discardIfEmpty() {
+// discardIfInvalid closes the file, and removes it if the command has failed before the cluster had its password.
+func (c *clientFile) discardIfInvalid() {
 	if c.file == nil {
 		return
 	}
 	_ = c.file.Close() // write has synced it
-	if !c.isWritten {
+	if !c.isValid {
 		_ = os.Remove(c.file.Name())
 	}
 }

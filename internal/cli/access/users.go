@@ -114,7 +114,7 @@ func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	return all, nil
 }
 
-// addUser creates the credential last, so that a run that has failed can be repeated.
+// addUser creates the credential last, so that a run that has failed can be repeated, and an old password works until the new one is stored.
 func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user string) error {
 	wanted, err := grants(cmd, user)
 	if err != nil {
@@ -124,7 +124,7 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if err != nil {
 		return err
 	}
-	defer out.discardIfEmpty()
+	defer out.discardIfInvalid()
 	t := &acls{cmd: cmd}
 	if t.Client, err = admin.Dial(ctx, s, cmd); err != nil {
 		return err
@@ -139,20 +139,28 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if err != nil {
 		return err
 	}
+	earlier, err := t.checkRights(ctx, user, wanted)
+	if err != nil {
+		return err
+	}
+	if err := out.write(l); err != nil {
+		return fmt.Errorf("write the client file: %w. Nothing was changed", err)
+	}
 	if err := t.change(ctx, wanted, t.create).Err("resource"); err != nil {
 		return fmt.Errorf("user %s was not created, because its ACLs were not: %w", user, err)
 	}
 	if err := configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password); err != nil {
 		return fmt.Errorf("set the password of %s: %w", user, err)
 	}
-	if err := out.write(l); err != nil {
-		return fmt.Errorf("user %s exists, but its password is lost: %w; run this command again with --new-password", user, err)
-	}
+	out.isValid = true
 	if err := configs.DeleteCredentials(ctx, t.Client, user, stale); err != nil {
 		return fmt.Errorf("the old password of %s still works with %s: %w", user, stale[0], err)
 	}
 	t.awaitBrokers(ctx, l)
 	reportAdded(s, user, wanted)
+	if earlier > 0 {
+		fmt.Fprintf(s.Err, "It also has %s from before; see ottla acls --list --principal User:%s\n", plural.Count(earlier, "ACL"), user)
+	}
 	return nil
 }
 

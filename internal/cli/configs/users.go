@@ -37,6 +37,18 @@ func Mechanisms(ctx context.Context, node kmsg.Requestor, user string) (names []
 	return names, err
 }
 
+// Users returns the names of all users with a SCRAM credential.
+func Users(ctx context.Context, node kmsg.Requestor) (names []string, err error) {
+	described, err := new(kmsg.DescribeUserSCRAMCredentialsRequest).RequestWith(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range described.Results {
+		names = append(names, u.User)
+	}
+	return names, admin.AnswerError(described.ErrorCode, described.ErrorMessage)
+}
+
 // SetPassword creates or replaces a user's SCRAM credential.
 func SetPassword(ctx context.Context, client *admin.Client, user, mechanism, password string) error {
 	t := &configs{Client: client, names: []string{user}}
