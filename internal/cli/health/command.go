@@ -67,13 +67,14 @@ func check(ctx context.Context, s *command.Streams, cmd *cobra.Command) (*Report
 	}
 	wait, _ := cmd.Flags().GetDuration("wait")
 	deadline := time.Now().Add(wait)
+	var joining joinWait
 	for told := ""; ; {
 		taken, err := Take(ctx, s, target)
 		if err != nil {
 			return nil, err
 		}
 		r := taken.Report(cmd)
-		if r.Status == survey.Healthy || !time.Now().Before(deadline) {
+		if joining.isDone(r, time.Now()) || !time.Now().Before(deadline) {
 			return r, nil
 		}
 		if len(r.Findings) > 0 && r.Findings[0].Title != told {

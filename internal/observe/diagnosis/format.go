@@ -11,7 +11,7 @@ import (
 
 // This file finds the mistakes of storage format that keep nodes from becoming one cluster.
 
-// formatAgain returns the advice to format nodes again. While a quorum works, the advice never has --initial-controllers:
+// formatAgain returns the advice to format nodes again. The advice never has --initial-controllers:
 // that flag would give an empty voter its old directory id, and the quorum could then lose committed metadata.
 // All wrong nodes stop first, because a new node follows the first leader that it finds, which could be a wrong one.
 func (o *Observation) formatAgain() string {
@@ -22,7 +22,7 @@ func (o *Observation) formatAgain() string {
 			"and run ottla metadata-quorum add-controller"
 	}
 	return "if the cluster has never served clients, first stop all nodes. Then start over on new, empty directories: run ottla storage format on each node " +
-		"with one --cluster-id and, for a dynamic quorum, the same --initial-controllers"
+		"with one --cluster-id and, for a dynamic quorum, with --found-or-join, which needs controller.quorum.auto.join.enable=true on the controllers"
 }
 
 func (o *Observation) formatFindings() []Finding {
@@ -109,6 +109,9 @@ func (o *Observation) separateQuorums() []Finding {
 	}}
 }
 
+// LacksVoters reports whether a finding says that some controllers are not voters, or not yet.
+func (k Kind) LacksVoters() bool { return k == fewerVoters }
+
 func (o *Observation) missingVoters() []Finding {
 	all := o.identities()
 	if len(all) == 0 {
@@ -131,7 +134,7 @@ func (o *Observation) missingVoters() []Finding {
 		Severity: Risk, Kind: fewerVoters, Title: "The quorum has fewer voters than the settings name controllers",
 		Evidence: []string{fmt.Sprintf("the voters are %v, and node %d has controller.quorum.bootstrap.servers=%s",
 			slices.Sorted(maps.Keys(self.Voters)), self.NodeID, strings.Join(self.Controllers, ","))},
-		Remedies: []string{"add a controller that is an observer with ottla metadata-quorum add-controller; " +
+		Remedies: []string{"a running controller with controller.quorum.auto.join.enable=true adds itself; add any other observer with ottla metadata-quorum add-controller; " +
 			"one that runs but is no observer may have been formatted with --standalone"},
 		Next: []string{"metadata-quorum", "describe", "--replication"},
 	}}
