@@ -268,7 +268,8 @@ func (t *topics) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if strings.ContainsAny(topic.name, "._") {
+	isMixed := strings.Contains(topic.name, ".") && strings.Contains(topic.name, "_")
+	if isMixed || (t.AsKafka && strings.ContainsAny(topic.name, "._")) {
 		fmt.Fprintln(t.Out, "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could "+
 			"collide. To avoid issues it is best to use either, but not both.")
 	}
