@@ -217,7 +217,7 @@ s.properties:10: Kafka 4.4 knows no setting ""
 
 func TestNoText(t *testing.T) {
 	_, err := Load("ottla", []byte("\x7fELF\x00\nx=1\ny=2\n"))
-	if err == nil || !strings.HasPrefix(err.Error(), "ottla: the file is no text: byte 4 is zero") {
+	if err == nil || err.Error() != "ottla is no text: byte 4 is zero" {
 		t.Errorf("a program as configuration: %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf16"
@@ -11,11 +12,11 @@ import (
 )
 
 // DecodeText drops a byte order mark, and converts the UTF-16 that such a mark announces to UTF-8. It refuses a
-// result with a zero byte, which no text has.
+// result whose first character has a zero byte, because that is a wide encoding which it has not converted.
 func DecodeText(data []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if at := bytes.IndexByte(text, 0); at >= 0 {
-		return nil, fmt.Errorf("the file is no text: byte %d is zero, as in UTF-32, or in UTF-16 without a byte order mark; save it as UTF-8", at)
+	if bytes.Contains(text[:min(len(text), 2)], []byte{0}) {
+		return nil, errors.New("the file is in UTF-32, or in UTF-16 without a byte order mark; save it as UTF-8")
 	}
 	return text, err
 }

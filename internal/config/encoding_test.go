@@ -42,3 +42,10 @@ func TestAnEscapedPropertyIsReadBack(t *testing.T) {
 		}
 	}
 }
+
+// Some programs write a PEM file with the terminator of its C string.
+func TestAZeroByteAtTheEndStays(t *testing.T) {
+	if got, err := DecodeText([]byte("-----END CERTIFICATE-----\n\x00")); err != nil || len(got) != 27 {
+		t.Errorf("%q, %v", got, err)
+	}
+}

@@ -35,6 +35,9 @@ func Load(file string, text []byte, more ...Entry) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
+	if at := bytes.IndexByte(text, 0); at >= 0 { // each of its lines would be a problem
+		return nil, fmt.Errorf("%s is no text: byte %d is zero", file, at)
+	}
 	entries, problems := ParseProperties(file, text)
 	return check(append(entries, more...), problems)
 }

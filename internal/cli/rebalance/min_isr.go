@@ -62,7 +62,7 @@ func (r *run) checkMinISR(ctx context.Context, moves []balance.Move, toExecute b
 	}
 	slices.Sort(brokers)
 	return fmt.Errorf("cannot add a replica to %s (%s): the replication factor is below %s, so Kafka would "+
-		"stop acks=all writes during the copy and could lose acks=1 records, and %s may run either; start each broker that is down, "+
+		"stop acks=all writes during the copy and could lose acks=1 records, and %s may run Kafka; start each broker that is down, "+
 		"and if this error remains, lower that setting "+
 		"to each topic's factor, as in `ottla configs --alter --topic %s --add-config %s=%d`",
 		plural.Count(len(moves), "partition"), some(moves, func(m balance.Move) string { return partition{m.Topic, m.Partition}.String() }),
