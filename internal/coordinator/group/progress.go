@@ -158,7 +158,7 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 			if still >= condition.BehindAfter {
 				members().addOwner(&b)
 			}
-			list.offer(ranked[condition.Backlog]{b, end - e.offset, stillLag(end-e.offset, b.OwnerStill.Milliseconds())})
+			list.offer(ranked[condition.Backlog]{b, end - e.offset, stillRank(b)})
 		}
 	})
 	for _, c := range list.chosen() {
@@ -198,6 +198,15 @@ type ranked[T comparable] struct {
 func stillLag(lag, stillMs int64) int64 {
 	if stillMs < condition.BehindAfter.Milliseconds() {
 		return 0
+	}
+	return lag
+}
+
+// stillRank puts the partitions of a member that hangs before those whose owner moves other offsets, as in a replay.
+func stillRank(b condition.Backlog) int64 {
+	lag := stillLag(b.End-b.Offset, b.Still.Milliseconds())
+	if b.OwnerStill >= condition.BehindAfter {
+		return math.MaxInt64/2 + lag/2
 	}
 	return lag
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/condition"
 )
 
 func TestARepeatedCommitDoesNotMoveAnOffset(t *testing.T) {
@@ -133,5 +135,20 @@ func TestAnOffsetThatMovesExcusesOnlyItsOwnMember(t *testing.T) {
 	}
 	if want := []string{"replays 3s", " 0s", "hangs 1m30s", "hangs 1m30s"}; !slices.Equal(got, want) {
 		t.Errorf("the owners and their times are %q, want %q", got, want)
+	}
+}
+
+func TestAQuietPartitionThatStandsStillIsListedBesideItsOwnersBusyOnes(t *testing.T) {
+	const nowMs, quiet = 1_000_000, 20
+	g := &classicGroup{id: "g", state: stable, subscribedTopics: map[string]struct{}{"t": {}}, members: []*member{{id: "m"}}}
+	s, ends := &shard{offsets: newOffsets()}, Ends{"t": {quiet: 2}}
+	for partition := range int32(quiet) {
+		s.offsets.putCommitted("g", "t", partition, offset{commitTimeMs: nowMs - 3000, expireTimeMs: -1})
+		ends["t"][partition] = 500
+	}
+	s.offsets.putCommitted("g", "t", quiet, offset{commitTimeMs: nowMs - 90_000, expireTimeMs: -1})
+	backlogs := s.progressOf(g, nil, ends, nowMs).Backlogs
+	if !slices.ContainsFunc(backlogs, func(b condition.Backlog) bool { return b.Partition == quiet }) {
+		t.Errorf("the backlogs are %+v", backlogs)
 	}
 }
