@@ -38,7 +38,7 @@ func TestToolsProtectPartitionsBelowMinISROnKafka(t *testing.T) {
 	}
 
 	const raise = "rebalance --topic raised --replication-factor 2 --max-disk-use 100"
-	expect(false, "and broker 1 may run either", raise)
+	expect(false, "and broker 1 may run Kafka", raise)
 	expect(false, "--topic raised --add-config min.insync.replicas=1", raise+" --execute")
 	expect(true, "", "configs --alter --topic raised --add-config min.insync.replicas=1")
 	if out := reassign("warned", "2"); !strings.Contains(out, "Warning: the replication factor of warned-0") {
