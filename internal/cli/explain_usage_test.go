@@ -40,6 +40,7 @@ func TestExplainTopicNamesItsClients(t *testing.T) {
 		`Readers since [^\n]*\n[^\n]*\n  User:ANONYMOUS +biller +127.0.0.1 +2 +[\d.]+ k?B/s +5.1 kB [^\n]*\n\n`+
 		`Groups that you may describe:\n[^\n]*\n  billing +\w+ +Stable +1 +1\n`)
 	awaitResult(t, "explain topic"+at, 0, `\norders +2 +5.1 kB +10.1 kB +\d\S+ +\d\S+\n.*quiet +1 +0 B +0 B +none seen +none seen\n`)
+	expectResult(t, "ottla explain topic"+at, 0, `\n__consumer_offsets [^\n]* internal +internal\n`)
 	expectResult(t, "ottla explain topic absent"+at, 1, `"absent" does not exist`)
 
 	// The consumer's fetch session names no partition while nothing is written.

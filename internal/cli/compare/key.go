@@ -94,6 +94,7 @@ func (r *run) findKey(ctx context.Context, pattern string, key []byte) error {
 	if withValue+unread > 0 {
 		return command.Exit(1)
 	}
+	fmt.Fprintf(r.Err, "That covers the logs, but no journal, backup or other copy; see %s\n", command.ManualURL+"guide/erase.md")
 	return nil
 }
 

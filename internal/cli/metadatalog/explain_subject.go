@@ -121,6 +121,9 @@ func explainBroker(ctx context.Context, s *command.Streams, cmd *cobra.Command, 
 		return err
 	}
 	e.print(s, cmd, e.ledger.Broker(id), []int32{id}, aboutBroker(id))
+	if e.unread != nil {
+		fmt.Fprintln(s.Out, "That view counts only the replicas of the topics that you may describe.")
+	}
 	if e.survey != nil && e.ledger.End.Cluster.Broker(id) != nil {
 		fmt.Fprintf(s.Out, "Release: %s.\n", command.Printable(e.survey.Releases()[id].String()))
 	}

@@ -16,6 +16,7 @@ import (
 type listedTopic struct {
 	Topic      string     `json:"topic"`
 	Partitions int        `json:"partitions"`
+	IsInternal bool       `json:"isInternal"`
 	Size       size       `json:"size"`
 	DiskSize   size       `json:"diskSize"`
 	LastWrite  *time.Time `json:"lastWrite"`
@@ -43,6 +44,7 @@ func (r *run) listTopics(ctx context.Context) error {
 	var list []listedTopic
 	for _, t := range topics {
 		row := listedTopic{Topic: *t.Topic, Partitions: len(t.Partitions), LastWrite: lastWrites[*t.Topic], LastRead: lastReads[*t.Topic], coverageJSON: c.coverage()}
+		row.IsInternal = t.IsInternal
 		row.Size, row.DiskSize = sizes.of(t)
 		list = append(list, row)
 	}
@@ -68,10 +70,12 @@ func (d direction) lastByTopic() map[string]*time.Time {
 }
 
 func (r *run) printList(list []listedTopic, c counted) {
-	lastText := func(t *time.Time) string {
+	lastText := func(t *time.Time, isInternal bool) string {
 		switch {
 		case t != nil:
 			return timeText(*t)
+		case isInternal: // the coordinators use it without a request
+			return "internal"
 		case c.isKnown:
 			return "none seen"
 		}
@@ -79,7 +83,9 @@ func (r *run) printList(list []listedTopic, c counted) {
 	}
 	var rows [][]string
 	for _, t := range list {
-		rows = append(rows, []string{t.Topic, strconv.Itoa(t.Partitions), t.Size.String(), t.DiskSize.String(), lastText(t.LastWrite), lastText(t.LastRead)})
+		rows = append(rows, []string{
+			t.Topic, strconv.Itoa(t.Partitions), t.Size.String(), t.DiskSize.String(), lastText(t.LastWrite, t.IsInternal), lastText(t.LastRead, t.IsInternal),
+		})
 	}
 	printTable(r.Out, "", "TOPIC PARTITIONS SIZE WITH-REPLICAS LAST-WRITE LAST-READ", rows)
 	if c.isKnown {
