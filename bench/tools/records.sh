@@ -23,6 +23,8 @@ for round in 1 2 3; do
 	measure "ottla in" "$ottla" console-producer -b "$at" --topic "$topic" --json <"$work/json"
 	measure "ottla out" "$ottla" console-consumer -b "$at" --topic "$topic" --json --from-beginning --exit-at-end
 	measure "kcat out" kcat -C -b "$at" -t "$topic" -J -e
+	"$ottla" console-consumer -b "$at" --topic "$topic" --json --from-beginning --exit-at-end >"$work/full" 2>/dev/null
+	measure "ottla copy" "$ottla" console-producer -b "$at" --topic "$topic" --json <"$work/full" # lines with all seven fields
 	measure "kcat in" kcat -P -b "$at" -t "$topic" -K: <"$work/plain"
 	"$ottla" topics -b "$at" --delete --topic "$topic" >/dev/null
 done

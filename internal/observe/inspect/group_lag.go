@@ -175,7 +175,7 @@ func (g *GroupLag) add(o *GroupOffset, isSubscribed bool) {
 		g.BeyondEnd++
 	case BelowStart:
 		g.BelowStart++
-	case Stuck: // only a group's own page finds that out
+	case Stuck, PassedOver: // only a group's own page finds that out
 	}
 	g.Lag = g.Lag.Plus(lag)
 }
