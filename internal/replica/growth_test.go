@@ -10,15 +10,20 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// bytesToReconfigure returns what it allocates to reload the settings of the topic t.
+// bytesToReconfigure returns what it allocates to reload the settings of the topic t. It takes the least of five
+// rounds, because the counter includes what other goroutines allocate.
 func (w *world) bytesToReconfigure() uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range 20 {
-		w.ConfigsChanged([]string{"t"}, w.img)
+	least := ^uint64(0)
+	for range 5 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range 20 {
+			w.ConfigsChanged([]string{"t"}, w.img)
+		}
+		runtime.ReadMemStats(&after)
+		least = min(least, after.TotalAlloc-before.TotalAlloc)
 	}
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
+	return least
 }
 
 // createThrottled makes a topic whose list of throttled replicas names all its partitions.
