@@ -2,7 +2,7 @@
 // 4.4.0 on the same kind of files.
 //
 // Three combined nodes with three replicas of everything. Ottla creates the topics, and a generator
-// writes the history that docs/performance.md lists into the stopped nodes' logs. new has a thousandth
+// writes the history that bench/README.md lists into the stopped nodes' logs. new has a thousandth
 // of it. Kafka gets such files too, but no tiered topic, which would need a plugin. Retention is
 // checked every 5 s.
 //

@@ -9,5 +9,17 @@
 // may be stale, and the metadata topic may have lost records. Never uploads to a store, or deletes
 // by one, that lacks the uploads which the metadata names (witness.go).
 //
+// A wrong or missing offset or time index costs only time, because the reader scans the segment
+// instead. Ottla stores a checksum of the transaction index, and Kafka does not. Without one, Aiven's
+// manifest shows whether the index is cut short, and in the LocalTieredStorage layout the reader scans
+// the records after the index's last entry for abort markers.
+//
+// After a leader change, two remote segments can overlap. retention.bytes counts the overlap once, and
+// estimates its size from the offsets if Kafka has uploaded the second segment. Unlike Kafka, the
+// Manager deletes an interrupted upload as soon as another upload covers its offsets.
+//
+// TestMixedWithKafka -aiven JARS tests a takeover from Aiven's plugin. It needs the plugin built from its
+// commit 8fb15816, without Iceberg and with imports adapted to Kafka 4.4.0.
+//
 // Sources: KIP-405, KIP-950 (disabling), KIP-956 (quotas), KIP-1005, KIP-1023, KIP-1075.
 package tiered
