@@ -16,7 +16,10 @@ func TestThePagesQuoteTheExamplesOfEachLanguage(t *testing.T) {
 		}
 		return strings.Join(strings.Fields(string(text)), " ")
 	}
-	pages := read("../docs/guide/tests.md") + read("../README.md")
+	pages := read("../README.md")
+	for _, language := range []string{"python", "javascript", "java"} {
+		pages += read("../docs/guide/test-in-" + language + ".md")
+	}
 	for language, file := range map[string]string{
 		"python": "python/test_orders.py", "js": "node/orders.test.mjs", "java": "java/src/test/java/OrdersTest.java",
 	} {

@@ -21,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/configs"
+	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/mirror"
 	"github.com/ottla-io/ottla/internal/cli/partition"
 	"github.com/ottla-io/ottla/internal/cli/rebalance"
@@ -41,6 +42,7 @@ func ottla(ctx context.Context, args ...string) (code int, output string) {
 	s := &command.Streams{Out: &out, Err: &out}
 	root := &cobra.Command{Use: "ottla", SilenceErrors: true, SilenceUsage: true}
 	root.AddCommand(New(s), configs.NewConfigs(s), topic.NewTopics(s), partition.NewGetOffsets(s), mirror.New(s), rebalance.New(s))
+	root.AddCommand(group.NewConsumerGroups(s))
 	command.Prepare(s, root)
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
@@ -140,15 +142,9 @@ func (s *site) settle() {
 	}
 }
 
-// block returns a code block of a section of the manual.
-func (s *site) block(section string, index int) string {
-	page, err := os.ReadFile("../../../docs/guide/backup.md")
-	must(s.T, err)
-	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
-	return regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1)[index][1]
+func (s *site) backUp() {
+	s.run("ottla backup run --store s3://backups/prod --once"+atCluster+"\nottla backup list --store s3://backups/prod", 0, "orders")
 }
-
-func (s *site) backUp() { s.run(s.block("Set it up", 0), 0, "orders") }
 
 // lastTime returns the last time to which the first listed topic of a name can be restored.
 func (s *site) lastTime(topic string) string {
@@ -185,13 +181,15 @@ func TestManualUndoADeletedTopic(t *testing.T) {
 	s := newSite(t)
 	s.backUp()
 	s.run("ottla topics --bootstrap-server kafka-1:9092 --delete --topic orders", 0)
-	s.run(s.block("Set it up", 0), 0, "deleted")
+	s.run(s.block("Set it up", 0)+s.block("Restore the topic", 0), 0, "deleted")
 	s.run(s.block("Set it up", 1), 0, "No checkpoint is old enough")
 	at := s.lastTime("orders")
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders", 1, "--at "+at)
-	s.words = append(s.words, "2026-03-01T14:30:00.745Z", at)
-	s.run(s.block("Undo a deleted topic", 0), 0, "Changed nothing", "Restored 1 topic.", "had retention.ms=604800000")
-	s.run(s.block("Undo a deleted topic", 1), 0, "Set the retention of 1 topic")
+	s.words = append(s.words, ordersTime, at)
+	restore := s.block("Restore the topic", 1)
+	s.run(strings.TrimSpace(restore)+" --dry-run", 0, "Changed nothing")
+	s.run(restore, 0, "Restored 1 topic.", "had retention.ms=604800000")
+	s.run(s.block("Put the retention back", 0), 0, "Set the retention of 1 topic")
 	s.expectOrders(s.cluster)
 	s.client = newClient(t, s.cluster)
 	s.produce("orders", "d=1")
@@ -206,7 +204,7 @@ func TestManualRewindATable(t *testing.T) {
 	must(t, err)
 	s.produce("prices", "a=1", "b=1")
 	s.backUp()
-	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), "2026-03-01T14:30:00.745Z", s.lastTime("prices"))
+	s.words = append(s.words, "--at 2h", "--at "+s.lastTime("prices"), pricesTime, s.lastTime("prices"))
 	s.run("ottla backup restore --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics orders|pricez", 1, "pricez")
 	s.run("ottla backup run --once --bootstrap-server kafka-1:9092 --store s3://backups/prod --topics prices|ordrs", 1, "ordrs", "drops a topic")
 	if out := s.run("ottla backup list --store s3://backups/prod", 0, "excluded by"); strings.Contains(out, "deleted") {
@@ -217,9 +215,9 @@ func TestManualRewindATable(t *testing.T) {
 	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092 --topics prices|ordrs", 1, "ordrs")
 	s.produce("prices", "a=0", "b=0")
 	s.backUp()
-	s.run(s.block("Rewind a table", 0), 0)
+	s.run(s.block("Rewind a compacted topic", 0), 0)
 	s.expectRecords(s.cluster, "prices-before", "0:a=1", "1:b=1")
-	s.run(s.block("Rewind a table", 1), 0)
+	s.run(s.block("Rewind a compacted topic", 1), 0)
 	s.expectRecords(s.cluster, "prices", "0:a=1", "1:b=1")
 	s.run("ottla backup verify --store s3://backups/prod --bootstrap-server kafka-1:9092", 1, "prices-0: the cluster lacks the record at offset 2")
 }
@@ -238,13 +236,13 @@ func TestManualRebuildAndRehearse(t *testing.T) {
 	s.run("ottla configs --bootstrap-server kafka-1:9092 --alter --topic orders --add-config min.insync.replicas=1,segment.ms=60000", 0)
 	s.backUp()
 	scratch, fresh := ottlatest.Start(t, ottlatest.Brokers(1)), securedCluster(t, ottlatest.Allow("backup", "Read", ottlatest.OnTopic("other")))
-	s.words = append(s.words, "scratch:9092", scratch.BootstrapServers(), "new-1:9092", addressOf(fresh))
+	s.words = append(s.words, scratchLogin, "", "scratch:9092", scratch.BootstrapServers(), "new-1:9092", addressOf(fresh))
 	s.run("ottla backup restore --bootstrap-server scratch:9092 --store s3://backups/prod --acls", 1, "no authorizer")
-	s.run(s.block("Rehearse", 0), 0, "Compared 3 records", "Restored 1 topic")
+	s.run(s.block("Verify a backup", 0)+s.block("Verify a backup", 1), 0, "Compared 3 records", "Restored 1 topic")
 	s.expectOrders(scratch)
 
 	s.cluster.Close()
-	s.run(s.block("Rebuild a lost cluster", 0), 0, "ACLs: 1. Quotas: 1.", "SCRAM users")
+	s.run(strings.ReplaceAll(s.block("Rebuild a lost cluster", 0), "kafka-1", "new-1"), 0, "ACLs: 1. Quotas: 1.", "SCRAM users")
 	s.expectOrders(fresh)
 	s.run("ottla configs --bootstrap-server new-1:9092 --describe --user backup", 0, "producer_byte_rate=1000")
 	s.run("ottla configs --bootstrap-server new-1:9092 --describe --topic orders", 0, "segment.ms=60000")

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/pages"
 )
 
 func must(t *testing.T, err error) {
@@ -93,20 +93,78 @@ func writeFile(t *testing.T, text string) string {
 
 const password = "very-secret"
 
-// manualBlocks returns the commands and files in a section of the mirror's pages.
-func manualBlocks(t *testing.T, section string) (blocks []string) {
-	var page []byte
-	for _, name := range []string{"guide/mirroring.md", "guide/mirror-disaster.md", "mirror-reference.md"} {
-		text, err := os.ReadFile("../../../docs/" + name)
-		must(t, err)
-		page = append(page, text...)
+// page returns the code blocks of a page of the guide.
+func page(t *testing.T, name string) []pages.Block {
+	return pages.Read(t, "../../../docs/guide/"+name)
+}
+
+// guide runs the guide's commands for two clusters.
+type guide struct {
+	*testing.T
+	words *strings.Replacer
+}
+
+func newGuide(t *testing.T, old, target *ottlatest.Cluster, settings string) guide {
+	return guide{t, strings.NewReplacer("new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
+		"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s", " plan", " plan --quiet-time 0s",
+		" &&", "")} // a test stops at any failure
+}
+
+// run runs lines, each of which must succeed. Their output must have the texts.
+func (g guide) run(lines string, texts ...string) (output string) {
+	g.Helper()
+	for line := range strings.Lines(lines) {
+		code, out := mirror(g.T, strings.Fields(g.words.Replace(line))[2:]...)
+		if code != 0 || strings.Contains(out, password) {
+			g.Fatalf("%s: exit code %d:\n%s", line, code, out)
+		}
+		g.Log(line + "\n" + out)
+		output += out
 	}
-	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```(?:sh|properties)\n(.*?)\n *```").FindAllStringSubmatch(text, -1) {
-		blocks = append(blocks, strings.ReplaceAll(m[1], " &&\n", "\n")) // a test stops at any failure
+	for _, text := range texts {
+		if !strings.Contains(output, text) {
+			g.Fatalf("%s: the output lacks %q:\n%s", lines, text, output)
+		}
 	}
-	return blocks
+	return output
+}
+
+// anyLagTime matches how long ago a partition was complete.
+const anyLagTime = `\b[\d.]+m?s\b`
+
+// follow runs blocks, and compares their output with the page's.
+func (g guide) follow(blocks ...pages.Block) (output string) {
+	g.Helper()
+	for _, block := range blocks {
+		out := g.run(block.Text)
+		if block.Output != "" && !block.Output.Matches(out, anyLagTime) {
+			g.Errorf("%sprints:\n%s\nbut the page shows:\n%s", block.Text, out, block.Output)
+		}
+		output += out
+	}
+	return output
+}
+
+// await repeats a block until it prints what the page shows.
+func (g guide) await(block pages.Block) {
+	g.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(50 * time.Millisecond); time.Now().Before(deadline); <-tick {
+		if block.Output.Matches(g.run(block.Text), anyLagTime) {
+			return
+		}
+	}
+	g.follow(block)
+}
+
+// produceOrders writes the 1000 records of the guide's samples.
+func produceOrders(t *testing.T, client *kgo.Client) {
+	t.Helper()
+	records := make([]*kgo.Record, 1000)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: "orders", Value: fmt.Append(nil, "order-", i+1)}
+	}
+	must(t, client.ProduceSync(t.Context(), records...).FirstErr())
 }
 
 // securedSource starts a source with TLS, SCRAM and the ACLs that the manual lists, and returns the manual's
@@ -116,58 +174,79 @@ func securedSource(t *testing.T) (c *ottlatest.Cluster, settings string) {
 		ottlatest.Allow("mirror", "Read", ottlatest.OnTopic("orders")), ottlatest.Allow("mirror", "DescribeConfigs", ottlatest.OnTopic("orders")),
 		ottlatest.Allow("mirror", "Describe", ottlatest.OnGroup("billing")))
 	return c, strings.NewReplacer("/etc/ottla/source-ca.pem", filepath.ToSlash(filepath.Join(filepath.Dir(c.ClientFile()), "ca.pem")),
-		"/etc/ottla/source.secret", filepath.ToSlash(writeFile(t, "password="+password))).Replace(manualBlocks(t, "Access")[0])
+		"/etc/ottla/source.secret", filepath.ToSlash(writeFile(t, "password="+password))).Replace(page(t, "mirror-access.md")[0].Text)
 }
 
-func TestManual(t *testing.T) {
-	for _, section := range []string{"Migrate", "Recover from a disaster"} {
-		t.Run(section, func(t *testing.T) {
-			t.Parallel()
-			old, settings := securedSource(t)
-			target := ottlatest.Start(t, ottlatest.Brokers(1))
-			source := newClient(t, old)
-			produce(t, source, "orders", "a=1", "b=1", "c=1")
-			offsets := kadm.Offsets{}
-			offsets.AddOffset("orders", 0, 2, 0)
-			must(t, kadm.NewClient(source).CommitAllOffsets(t.Context(), "billing", offsets))
+// startGuide starts a secured source with the guide's records and group, and an empty destination.
+func startGuide(t *testing.T) (g guide, old, target *ottlatest.Cluster) {
+	t.Parallel()
+	old, settings := securedSource(t)
+	target = ottlatest.Start(t, ottlatest.Brokers(1))
+	source := newClient(t, old)
+	produceOrders(t, source)
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("orders", 0, 800, 0)
+	must(t, kadm.NewClient(source).CommitAllOffsets(t.Context(), "billing", offsets))
+	return newGuide(t, old, target, settings), old, target
+}
 
-			words := strings.NewReplacer("new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
-				"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s", " plan", " plan --quiet-time 0s")
-			blocks := manualBlocks(t, section)
-			if section != "Migrate" {
-				blocks = append(manualBlocks(t, "Prepare"), blocks...)
-			}
-			for i, block := range blocks {
-				if i == 1 {
-					awaitRecords(t, target, "orders", 3)
-					err := newClient(t, target).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
-					if !errors.Is(err, kerr.PolicyViolation) {
-						t.Fatalf("a write to the mirror got %v", err)
-					}
-					if section != "Migrate" {
-						old.Close()
-					}
-				}
-				for line := range strings.Lines(block) {
-					if code, out := mirror(t, strings.Fields(words.Replace(line))[2:]...); code != 0 || strings.Contains(out, password) {
-						t.Fatalf("%s: exit code %d:\n%s", line, code, out)
-					} else {
-						t.Log(line + out)
-					}
-				}
-			}
-			client := newClient(t, target)
-			if r := produce(t, client, "orders", "d=1"); r.Offset != 3 {
-				t.Errorf("the first new record has offset %d", r.Offset)
-			}
-			if section == "Migrate" {
-				copied, err := kadm.NewClient(client).FetchOffsets(t.Context(), "billing")
-				if commit, _ := copied.Lookup("orders", 0); err != nil || commit.At != 2 {
-					t.Errorf("the group has offset %d, %v", commit.At, err)
-				}
-			}
-		})
+func awaitReadOnlyOrders(t *testing.T, target *ottlatest.Cluster) {
+	t.Helper()
+	awaitRecords(t, target, "orders", 1000)
+	err := newClient(t, target).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+	if !errors.Is(err, kerr.PolicyViolation) {
+		t.Fatalf("a write to the mirror got %v", err)
 	}
+}
+
+func expectWritableOrders(t *testing.T, target *ottlatest.Cluster) {
+	t.Helper()
+	if r := produce(t, newClient(t, target), "orders", "d=1"); r.Offset != 1000 {
+		t.Errorf("the first new record has offset %d", r.Offset)
+	}
+}
+
+// startMirror follows the page that starts a mirror, and returns its block that describes the mirror.
+func (g guide) startMirror(target *ottlatest.Cluster) (describe pages.Block) {
+	blocks := page(g.T, "mirroring.md")
+	g.follow(blocks[0])
+	g.run(strings.Replace(blocks[0].Text, " --dry-run", "", 1))
+	awaitReadOnlyOrders(g.T, target)
+	g.await(blocks[1])
+	g.follow(blocks[2:]...)
+	return blocks[1]
+}
+
+func TestManualMigration(t *testing.T) {
+	g, _, target := startGuide(t)
+	g.startMirror(target)
+	g.follow(page(t, "cut-over.md")...)
+	expectWritableOrders(t, target)
+	copied, err := kadm.NewClient(newClient(t, target)).FetchOffsets(t.Context(), "billing")
+	if commit, _ := copied.Lookup("orders", 0); err != nil || commit.At != 800 {
+		t.Errorf("the group has offset %d, %v", commit.At, err)
+	}
+}
+
+func TestManualRehearsal(t *testing.T) {
+	g, _, target := startGuide(t)
+	describe := g.startMirror(target)
+	g.follow(page(t, "rehearse-a-cutover.md")...)
+	expectWritableOrders(t, target)
+	_, err := kadm.NewClient(newClient(t, target)).DeleteTopic(t.Context(), "orders")
+	must(t, err)
+	g.await(describe)
+}
+
+func TestManualFailover(t *testing.T) {
+	g, old, target := startGuide(t)
+	g.follow(page(t, "mirror-disaster.md")...)
+	awaitReadOnlyOrders(t, target)
+	old.Close()
+	blocks := page(t, "fail-over.md")
+	g.run(strings.TrimSpace(blocks[0].Text)+" --dry-run", "Changed nothing")
+	g.follow(blocks...)
+	expectWritableOrders(t, target)
 }
 
 func TestRefusals(t *testing.T) {

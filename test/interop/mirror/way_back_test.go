@@ -5,9 +5,7 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,15 +17,14 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/pages"
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // startMirrorMaker runs MirrorMaker 2 from Ottla to Kafka with the manual's settings, and returns what stops it.
 func (m *move) startMirrorMaker() (stop func()) {
 	t := m.t
-	page, err := os.ReadFile("../../../docs/guide/mirroring.md")
-	shop.Check(t, err)
-	documented := regexp.MustCompile("(?s)## Give up\n.*?```properties\n(.*?)```").FindStringSubmatch(string(page))[1]
+	documented := pages.Read(t, "../../../docs/guide/undo-a-cutover.md")[0].Text
 	settings := []string{
 		strings.NewReplacer("new:9092", m.target.Bootstrap, "old:9092", m.old.Bootstrap).Replace(documented),
 		"replication.factor=1", "emit.checkpoints.interval.seconds=1", "sync.group.offsets.interval.seconds=1", "offset.flush.interval.ms=1000",

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/test/thorough"
 )
 
-// A running cluster of Apache Kafka becomes one of ours as docs/guide/migrate-in-place.md says, one node after the other on the folders that are there, while
+// A running cluster of Apache Kafka becomes one of ours as docs/guide/replace-kafka.md says, one node after the other on the folders that are there, while
 // records are written and read; then it goes back the same way. Nothing is lost or repeated, and everything that was set is as it was.
 func TestMigration(t *testing.T) {
 	c := start(t, servertest.Combined(t, 3, withACLs...), 1, 2, 3)
