@@ -56,24 +56,47 @@ var commonFlag = regexp.MustCompile(`(?m)^ +((?:-\w, )?--(?:bootstrap-server|boo
 	`(?: file| host:port\S*)?\s+(?:a broker of the cluster,|(?:brokers|controllers) to (?:ask|contact)|` +
 	`a properties file \w+ client settings(?:$| \(default)|help for|print the Kafka version).*\n(?: {10,}.*\n)*`)
 
-// foldCommonFlags replaces the help of the common flags by a list of their names.
-func foldCommonFlags(help string) string {
-	var names []string
-	for _, match := range commonFlag.FindAllStringSubmatch(help, -1) {
-		names = append(names, strings.Replace(match[1], ", ", "/", 1))
+var (
+	// inheritedFlags matches the help of the flags that a subcommand has from its parent, whose section has them too.
+	inheritedFlags = regexp.MustCompile(`(?m)^Flags of all subcommands:\n(?: .*\n)*`)
+	flagName       = regexp.MustCompile(`(?m)^ {1,9}((?:-\w, )?--[\w.-]+)`)
+	emptyHeading   = regexp.MustCompile(`(?m)^Flags:\n(?:\n|\z)`)
+	helpHint       = regexp.MustCompile(`(?m)^Run ottla .* --help for details on a command\.\n`)
+)
+
+// foldRepeats replaces the help of common and inherited flags by a list of their names. It leaves out --help,
+// which every command has.
+func foldRepeats(help string) string {
+	common := flagNames(commonFlag, help)
+	help = commonFlag.ReplaceAllString(help, "")
+	inherited := flagNames(flagName, inheritedFlags.FindString(help))
+	for _, repeat := range []*regexp.Regexp{inheritedFlags, helpHint, emptyHeading} {
+		help = repeat.ReplaceAllString(help, "")
 	}
-	if len(names) < 2 {
-		return help
+	help = strings.TrimRight(help, "\n") + "\n"
+	if inherited != "" {
+		help += "\nFlags of the parent command: " + inherited + "\n"
 	}
-	help = emptyHeading.ReplaceAllString(commonFlag.ReplaceAllString(help, "")+"\n", "")
-	return help + "Common flags: " + strings.Join(names, ", ") + "\n"
+	if common != "" {
+		help += "\nCommon flags: " + common + "\n"
+	}
+	return help
 }
 
-var emptyHeading = regexp.MustCompile(`(?m)^(?:Global )?Flags:\n\n`)
+// flagNames lists the flags that pattern captures in help, apart from --help.
+func flagNames(pattern *regexp.Regexp, help string) string {
+	var names []string
+	for _, match := range pattern.FindAllStringSubmatch(help, -1) {
+		if !strings.HasSuffix(match[1], "--help") {
+			names = append(names, strings.Replace(match[1], ", ", "/", 1))
+		}
+	}
+	return strings.Join(names, ", ")
+}
 
 func writeHelp(t *testing.T, b *strings.Builder, path ...string) {
 	t.Helper()
-	help := foldCommonFlags(ottla(t, append([]string{"help"}, path...)))
+	help := foldRepeats(ottla(t, append([]string{"help"}, path...)))
 	fmt.Fprintf(b, "\n#%s ottla %s\n\n```text\n%s```\n", strings.Repeat("#", len(path)), strings.Join(path, " "), help)
 	if path[0] == "completion" { // its subcommands' help is the library's text
 		return

@@ -61,7 +61,7 @@ type session struct {
 func newSubcommand(s *command.Streams, use, short string, fn func(*session) error) *cobra.Command {
 	cmd := &cobra.Command{Use: use + " [flags]", Short: short, Args: cobra.NoArgs}
 	cmd.Flags().String("store", "", "the backup's `URL`: one of tiered storage, such as s3://BUCKET/PREFIX or file:///DIRECTORY")
-	cmd.Flags().String("store-config", "", "a properties `file` with the store's endpoint and login, named as after a broker's rsm.config.storage.")
+	cmd.Flags().String("store-config", "", "a properties `file` with the store's endpoint and login: a broker's rsm.config.storage.* keys without that prefix")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		url := command.Text(cmd, "store")
 		if url == "" {

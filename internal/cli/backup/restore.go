@@ -47,7 +47,7 @@ exit code 0 means that it has restored all that it has listed. After an interrup
 	f.StringSlice("accept", nil, "go on despite this `kind` of problem: lag for a checkpoint that lacks records, damage for lost objects, "+
 		"space for disks that may fill, offsets for groups that have started early")
 	f.String("listen", "", "the `host:port` to listen on; by default a free port on the address that reaches the cluster")
-	f.String("advertise", "", "the `host:port` at which every broker reaches that port, if it is another")
+	f.String("advertise", "", "the `host:port` at which the brokers reach this process, if it differs from --listen")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, the default, is no limit")
 	f.String("timeout", "5m", "give up after this `duration` without progress; 5m by default")
 	f.Bool("dry-run", false, "show the plan, and check the rights, the free space and that the objects exist, but read no records and change nothing")

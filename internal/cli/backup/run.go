@@ -31,7 +31,7 @@ first checkpoint fails, or if another backup writes to the store. It needs no ri
 	f.Int64("throttle", 0, "the `bytes` per second to fetch; 0, the default, is no limit")
 	f.String("metrics-listener", "", "serve Prometheus metrics at /metrics on this `host:port`, without a login")
 	f.Bool("single-writer", false, "accept a store without conditional writes; you must make sure that no two runs overlap")
-	f.Bool("skip-hidden-offsets", false, "pass last offsets for which the cluster returns no records, as Redpanda does; a very slow record may be lost")
+	f.Bool("skip-hidden-offsets", false, "skip offsets at a log's end for which the cluster returns no records, as Redpanda does; a very slow record may be lost")
 	f.Uint8("fenced-exit-code", 1, "the exit `code` if another backup writes to the store, for a service manager; 1 by default")
 	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
 	return cmd

@@ -92,19 +92,19 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 		cmd.Flags().Bool("failback", false, "take over the topics here from which the source's were promoted; "+
 			"they keep the common records, and set aside those that were never mirrored")
 	} else {
-		cmd = newSubcommand(s, "alter --mirror NAME", "Change the given options of a mirror; topics that it has already stay", define)
+		cmd = newSubcommand(s, "alter --mirror NAME", "Change a mirror's options; its existing topics stay", define)
 	}
 	f := cmd.Flags()
 	f.String("source", "", "brokers of the source, as `host:port[,host:port]`")
 	f.String("source-config", "", "a properties `file` with the client settings for the source; the brokers open the key and trust stores that it names")
 	f.String("topics", "", "copy the topics whose whole name matches this `regex` (RE2), also those created later")
 	f.String("exclude", "", "leave out the topics whose whole name matches this `regex`")
-	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; all at first, and none for ''")
-	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
-	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, up to 32 and 8 at first; raise it for a long link")
+	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; a new mirror copies all, and '' none")
+	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, a new mirror's default, is no limit")
+	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 8 for a new mirror and at most 32; raise it for a long link")
 	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the mirrored ACLs")
-	command.DurationFlag(f, "local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
-	f.Bool("skip-hidden-offsets", false, "pass last offsets for which the source returns no records, as Redpanda does; a very slow record may be lost")
+	command.DurationFlag(f, "local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, a new mirror's default, tiers none")
+	f.Bool("skip-hidden-offsets", false, "skip offsets at a log's end for which the source returns no records, as Redpanda does; a very slow record may be lost")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
 	return cmd
 }

@@ -43,7 +43,7 @@ It needs Describe on the cluster, and Describe and DescribeConfigs on every topi
 	f.StringP("command-config", "c", "", "a properties `file` with client settings")
 	f.Int32P("id", "i", 0, "the `id` of the broker or controller")
 	f.Bool("wait", false, "repeat the check until the node is safe to stop")
-	command.DurationFlag(f, "timeout", 0, "how `long` --wait waits, such as 30m (default: without limit)")
+	command.DurationFlag(f, "timeout", 0, "the `duration` for which --wait waits, such as 30m (default: without limit)")
 	f.String("ignore-topic", "", "topics that may become unavailable, as a regular `expression`")
 	return cmd
 }

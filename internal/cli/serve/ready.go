@@ -37,7 +37,7 @@ such as ottla.http.listener=127.0.0.1:9095, which serves /readyz, /healthz and /
 	f := cmd.Flags()
 	f.String("config", "", "the configuration of the node, a `file` of properties")
 	f.StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
-	command.DurationFlag(f, "wait", 0, "how `long` to wait until the node is ready, such as 30s (default: not at all)")
+	command.DurationFlag(f, "wait", 0, "the `duration` to wait until the node is ready, such as 30s (default: not at all)")
 	f.Bool("in-sync", false, "also require that the node's replicas have caught up since its start, as /insyncz does")
 	return cmd
 }

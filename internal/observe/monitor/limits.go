@@ -30,7 +30,7 @@ func (c *collector) limits(e *exposition) {
 	s := c.n.Server().Usage()
 	e.gauge("kafka_network_socketserver_memorypoolused", "Bytes charged to requests in progress.", float64(s.RequestBytes))
 	e.gauge("ottla_parked_request_bytes", "Bytes charged to long polls and rebalances.", float64(s.ParkedBytes))
-	e.gauge("ottla_requests_awaiting_turn", "Requests that wait for a turn to build a large response.", float64(s.AwaitingTurn))
+	e.gauge("ottla_requests_awaiting_turn", "Requests that wait for memory to build a large response.", float64(s.AwaitingTurn))
 	e.gauge("ottla_unsent_response_bytes", "Bytes of responses that clients have not read.", float64(s.ResponseBytes))
 	e.gauge("ottla_socket_buffer_bytes", "Bytes of socket buffers charged to ottla.socket.buffer.max.bytes.", float64(s.SocketBufferBytes))
 	e.counter("ottla_socket_buffers_limited_total", "Socket buffers that ottla.socket.buffer.max.bytes has held back.", s.SocketBuffersLimited)
@@ -43,10 +43,10 @@ func (c *collector) limits(e *exposition) {
 func (c *collector) clientState(e *exposition) {
 	const others = " Clients after the first 50 have empty labels."
 	used := e.family(gauge, "ottla_client_state_bytes", "Estimated memory of a kind of client state.", "state")
-	limit := e.family(gauge, "ottla_client_state_limit_bytes", "The size from which new state of that kind is refused.", "state")
+	limit := e.family(gauge, "ottla_client_state_limit_bytes", "The size at which a kind of client state refuses new clients.", "state")
 	refused := e.family(counter, "ottla_client_state_refused_total", "Refusals at that limit."+others, "state", "principal", "client_id", "address")
-	failoverUsed := e.family(gauge, "ottla_client_state_failover_bytes", "Estimated memory of that kind after the worst failure of one other broker.", "state")
-	failoverLimit := e.family(gauge, "ottla_client_state_failover_limit_bytes", "Its limit after that failure.", "state")
+	failoverUsed := e.family(gauge, "ottla_client_state_failover_bytes", "Estimated memory of a kind of client state after the worst failure of one other broker.", "state")
+	failoverLimit := e.family(gauge, "ottla_client_state_failover_limit_bytes", "The limit of a kind of client state after the worst failure of one other broker.", "state")
 	afterFailover := c.n.UsageAfterFailover()
 	for k := range budget.KindCount {
 		b := c.n.Budgets().Of(k)

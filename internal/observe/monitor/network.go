@@ -51,7 +51,7 @@ func (c *collector) quorumTraffic(e *exposition) {
 	counts := &c.n.Quorum().Counters
 	const channel = "kafka_server_raftchannelmetrics_"
 	e.counter(channel+"request_total", "Requests that this node sent to voters.", counts.Channel.Requests.Load())
-	e.counter(channel+"response_total", "Responses that it received from them.", counts.Channel.Responses.Load())
+	e.counter(channel+"response_total", "Responses that this node received from voters.", counts.Channel.Responses.Load())
 	e.counter(channel+"outgoing_byte_total", "Bytes of the requests to voters.", counts.Channel.BytesOut.Load())
 	e.counter(channel+"incoming_byte_total", "Bytes of the responses from voters.", counts.Channel.BytesIn.Load())
 	c.mu.Lock()

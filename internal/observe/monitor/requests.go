@@ -11,7 +11,7 @@ import (
 
 // phaseMetrics are the names and meanings of a request's times.
 var phaseMetrics = [server.Phases]struct{ name, help string }{
-	server.Total:         {"totaltimems", "Milliseconds from a request's arrival until its response is written. Quantiles are those of the last one to two minutes."},
+	server.Total:         {"totaltimems", "Milliseconds from a request's arrival until its response is written, with quantiles of the last one to two minutes."},
 	server.Local:         {"localtimems", "The part of the total time in which the request is decoded and handled."},
 	server.Remote:        {"remotetimems", "The part of the total time in which the request waits for replicas, records, a coordinator or the controller."},
 	server.ResponseQueue: {"responsequeuetimems", "The part of the total time in which the response waits for earlier ones on its connection."},
@@ -21,8 +21,8 @@ var phaseMetrics = [server.Phases]struct{ name, help string }{
 func (c *collector) requests(e *exposition) {
 	const prefix = "kafka_network_requestmetrics_"
 	all := c.n.Server().Requests(quantiles...)
-	count := e.family(counter, prefix+"requests_total", "Requests by API. A Fetch also counts as FetchConsumer or FetchFollower.", "request")
-	errors := e.family(counter, prefix+"errors_total", "Error codes in responses, one for each partition or other result. NONE is a success.", "request", "error")
+	count := e.family(counter, prefix+"requests_total", "Requests by API, where a Fetch also counts as FetchConsumer or FetchFollower.", "request")
+	errors := e.family(counter, prefix+"errors_total", "Error codes in responses, one for each partition or other result, with NONE for a success.", "request", "error")
 	for _, r := range all {
 		count(float64(r.Times[server.Total].Count), r.API)
 		for _, name := range slices.Sorted(maps.Keys(r.Errors)) {
@@ -41,7 +41,7 @@ func (c *collector) requests(e *exposition) {
 // quotas reports the clients that have a quota. A label is empty if the quota does not depend on it.
 func (c *collector) quotas(e *exposition) {
 	report := func(kind quota.Kind, prefix, name, help string) {
-		rate := e.family(gauge, prefix+name, help+", over the quota window. Groups after the first 200 count as other.", "user", "client_id")
+		rate := e.family(gauge, prefix+name, help+", over the quota window, with labels for the first 200 quotas.", "user", "client_id")
 		throttle := e.family(gauge, prefix+"throttle_time", "The mean throttle time of the clients that share a quota, in milliseconds over the quota window, or 0.", "user", "client_id")
 		for _, u := range c.n.Server().Quotas().Usages(kind) {
 			rate(u.Rate, u.User, u.ClientID)

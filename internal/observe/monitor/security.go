@@ -13,7 +13,7 @@ func (c *collector) security(e *exposition) {
 	e.counter("kafka_server_socketservermetrics_expired_connections_killed_count", "Connections closed because their session expired.", expired)
 	loginBytes, refused := c.n.Server().LoginMemory()
 	e.gauge("ottla_login_bytes", "Bytes charged to SASL exchanges in progress.", float64(loginBytes))
-	refusals := e.family(counter, "ottla_logins_refused_total", "Logins refused for lack of memory. Addresses after the first 20 count as other.", "address")
+	refusals := e.family(counter, "ottla_logins_refused_total", "Logins refused for lack of memory, with labels for the first 20 addresses.", "address")
 	for _, address := range slices.Sorted(maps.Keys(refused)) {
 		refusals(float64(refused[address]), address)
 	}
