@@ -30,8 +30,8 @@ func (c *collector) traffic(e *exposition) {
 	report("bytesout_total", "Bytes that consumers fetched from this broker.", &all.BytesOut, func(t partition) int64 { return t.BytesOut.Load() })
 	report("failedproducerequests_total", "Appends to a partition that failed.", &all.FailedProduceRequests, func(t partition) int64 { return t.FailedProduceRequests.Load() })
 	report("failedfetchrequests_total", "Fetches of a partition that failed.", &all.FailedFetchRequests, func(t partition) int64 { return t.FailedFetchRequests.Load() })
-	report("totalproducerequests_total", "Appends to a partition, without a series for the total.", nil, func(t partition) int64 { return t.ProduceRequests.Load() })
-	report("totalfetchrequests_total", "Fetches of a partition, without the idle ones of a fetch session and without a series for the total.", nil, func(t partition) int64 { return t.FetchRequests.Load() })
+	report("totalproducerequests_total", "Appends to a partition, reported only by topic.", nil, func(t partition) int64 { return t.ProduceRequests.Load() })
+	report("totalfetchrequests_total", "Fetches of a partition, reported only by topic, without the idle ones of a fetch session.", nil, func(t partition) int64 { return t.FetchRequests.Load() })
 }
 
 // replicas reports each replica. As in Kafka, the ISR gauges are 0 on a follower.
