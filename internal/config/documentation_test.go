@@ -15,7 +15,7 @@ func TestSettingsExplainThemselves(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"ottla.http.listener":            "The host:port of health checks and metrics. Empty turns them off.",
+		"ottla.http.listener":            "The host:port of health checks and metrics, which are off without it.",
 		"min.insync.replicas":            "The default of the topic setting min.insync.replicas. Type: int. Valid: [1,...]. Works as in Kafka.",
 		"create.topic.policy.class.name": "Type: class. Unsupported: Ottla cannot load Java classes, so a controller does not start with it.",
 	} {
