@@ -49,7 +49,8 @@ func AwaitVoters(cfg *config.Node) (string, error) {
 		voters := a.voters()
 		hasJoined := !cfg.HasRole(config.RoleController) || slices.ContainsFunc(voters, isOwn)
 		if len(all.missing()) == 0 && len(voters) >= len(addresses) && hasJoined {
-			return fmt.Sprintf("The quorum is complete: %d of %d controllers vote.", len(voters), len(addresses)), nil
+			// The addresses may lack a controller that was added later.
+			return fmt.Sprintf("The quorum is complete: %d of %[1]d controllers vote.", len(voters)), nil
 		}
 	}
 	return fmt.Sprintf("All controllers answer, but after %v they have no complete quorum; ottla health says why.", joinPatience), nil
