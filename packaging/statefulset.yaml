@@ -9,7 +9,7 @@ spec:
   replicas: 3 # the voters below
   podManagementPolicy: Parallel # no pod is ready without a quorum
   # Under Parallel, a rolling update deletes a pod even while another is down, and so loses the quorum.
-  # After a change, replace the pods yourself, as docs/guide/install.md describes.
+  # After a change, replace the pods yourself, as docs/guide/docker.md describes.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: ottla}

@@ -3,7 +3,7 @@
 // Each producer writes one record after another with acks=all, and the figure is its longest write. A consumer's
 // figure is its longest wait for a record, while a further producer with short timeouts keeps writing.
 // If the leader was the active controller, a client also tries to create a topic, every 0.5 s at the latest.
-// Everything has its default settings, unless -quick gives it the timeouts of docs/guide/production.md.
+// Everything has its default settings, unless -quick gives it the timeouts of docs/guide/fast-failover.md.
 // The clients need Java, KAFKA_LIBS and Python's confluent-kafka, also with -only ottla.
 package main
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/pages"
 	"github.com/ottla-io/ottla/test/poll"
 )
 
@@ -66,14 +66,10 @@ func (r ruledCluster) awaitSetting(text string) {
 
 func TestTheGuideProtectsTopics(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/guide/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "\n## Protect topics")
-	blocks := regexp.MustCompile("(?s)```\\w+\r?\n(.*?)```").FindAllStringSubmatch(section, 4)
-	protect, lift := blocks[0][1], blocks[1][1]
-	rules, apply := blocks[2][1], blocks[3][1]
+	blocks := pages.Read(t, "../../docs/guide/protect-topics.md")
+	protect, lift := blocks[0].Text, blocks[2].Text
+	blocks = pages.Read(t, "../../docs/guide/topic-rules.md")
+	rules, apply := blocks[0].Text, blocks[1].Text
 
 	r := ruledCluster{t, ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.TopicWith("orders", 1, map[string]string{"retention.ms": "86400000"})), t.TempDir()}
 	r.c.Produce("orders", ottlatest.Record{})

@@ -21,7 +21,7 @@ import (
 	. "github.com/ottla-io/ottla/test/simtest"
 )
 
-// recipe is what docs/guide/production.md prescribes, beside the min.insync.replicas=2 of every member.
+// recipe is what docs/guide/durability.md prescribes, beside the min.insync.replicas=2 of every member.
 var recipe = []string{"log.flush.interval.messages=1", "ottla.log.journal.enable=true"}
 
 // TestJournalSeeds cuts the power of all nodes at once, between the faults of a storm. With the

@@ -12,11 +12,8 @@ import (
 // commands of guide/own-files.md create.
 func TestCertificateRecipe(t *testing.T) {
 	t.Parallel()
-	w := &walkthrough{site: newSite(t, 3), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	w := &walkthrough{site: newSite(t, 3), codeBlocks: readManual(t)}
 	w.secured = true
-	for _, page := range []string{"guide/own-files.md", "guide/operations.md"} {
-		w.read(page)
-	}
 	// The nodes advertise an IP address, for which the page says to write IP: instead of DNS:.
 	recipe := strings.ReplaceAll(w.block("Create certificates", 0), "DNS:$host", "DNS:$host,IP:127.0.0.1")
 	cmd := exec.Command("sh", "-ec", recipe+"for host in kafka-?; do cp ca.pem $host; cp $host.pem $host/node.pem; done")

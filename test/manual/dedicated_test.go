@@ -31,7 +31,7 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 	for id := 1; id <= 4; id++ {
 		w.stopSafely(id)
 		w.change(id, shared)
-		w.run(id, w.block("Restart a node", 1))
+		w.run(id, startInSync)
 	}
 	for id := 5; id <= 7; id++ {
 		own := strings.NewReplacer("node.id=5", fmt.Sprint("node.id=", id), "kafka-5", fmt.Sprint("kafka-", id))
@@ -43,9 +43,9 @@ func TestMoveToDedicatedControllers(t *testing.T) {
 	for id := 1; id <= 3; id++ {
 		w.stopSafely(id)
 		voter := fmt.Sprintf("--controller-id %d --controller-directory-id %s", id, w.directoryID(id))
-		w.run(4, regexp.MustCompile(`--controller-id 3 \S+ \S+`).ReplaceAllLiteralString(w.block("Remove a controller", 0), voter))
+		w.run(4, regexp.MustCompile(`--controller-id 3 \S+ \S+`).ReplaceAllLiteralString(w.block("Remove a controller", 1), voter))
 		w.configure(id, controllerParts.ReplaceAllString(w.file(id, "server.properties"), ""))
-		w.run(id, w.block("Restart a node", 1))
+		w.run(id, startInSync)
 	}
 
 	w.await(1, "ottla cluster list-endpoints --bootstrap-controller kafka-5:9093", `^ID.*\n([567] .*\n){3}$`)

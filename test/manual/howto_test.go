@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,24 +18,24 @@ const (
 	securing = "Secure the listeners"
 	byHand   = "Manage the voters by hand"
 	ready    = "ottla ready server.properties --wait 80s"
-	machines = 7
+	// startInSync is what guide/restart.md asks of a node without systemd.
+	startInSync = "ottla server server.properties\nottla ready server.properties --in-sync --wait 60m"
+	machines    = 7
 )
-
-var codeBlock = regexp.MustCompile("(?s)```\\w*\n(.*?)```")
-
-// blockID names a code block by its section's heading and its position in the section.
-type blockID struct {
-	heading string
-	index   int
-}
 
 // walkthrough follows the how-to pages on a site.
 type walkthrough struct {
 	*site
-	blocks map[blockID]string
-	used   map[blockID]bool
+	*codeBlocks
 	// manual makes the controllers voters as the reference says, without controller.quorum.auto.join.enable.
 	manual bool
+}
+
+// howToPages are for a cluster with its own files.
+var howToPages = []string{
+	"guide/own-files.md", "guide/lost-quorum.md", "guide/upgrade.md",
+	"guide/migrate-in-place.md", "guide/replace-kafka.md", "guide/go-back-to-kafka.md", "guide/finish-a-migration.md",
+	"rare-operations.md", "migration.md", "runbooks.md",
 }
 
 // TestHowToPages takes one cluster through every code block of the how-to pages. A record that is
@@ -62,25 +61,18 @@ func walk(t *testing.T, secured bool) {
 			w.checkLogin()
 		}
 	}
-	w.run(1, w.block("Find the cause", 0))
-	w.block("Find the cause", 1) // a sample of the output, and no command
-	w.run(1, w.block("Find the cause", 2))
+	w.run(1, "ottla health")
 	// This remedy and those of the runbooks must do no harm to a healthy cluster.
-	w.run(1, w.block("A partition has no leader", 0))
+	w.run(1, strings.ReplaceAll(w.block("If a broker is lost for good", 0), "payments", "orders"))
 	for i := range 2 {
 		w.run(1, w.block("Procedures", i))
 	}
 	w.readSavedRecords()
-	for id := range w.blocks {
-		hasOwnTest := id.heading == restoring || id.heading == dedicating || id.heading == movingLog || id.heading == "Create certificates" || id.heading == "Protect topics"
-		otherWalk := []string{securing, "Replace a broker or a disk"}
-		if secured {
-			otherWalk = []string{byHand, "Remove a controller"}
-		}
-		if !w.used[id] && !hasOwnTest && !slices.Contains(otherWalk, id.heading) {
-			t.Errorf("code block %d under %q was not run", id.index, id.heading)
-		}
+	otherWalk := securing
+	if secured {
+		otherWalk = byHand
 	}
+	w.requireUsed(howToPages, otherWalk, dedicating, movingLog, "Create certificates") // the last three have their own tests
 }
 
 // readSavedRecords follows the runbooks with copies of a segment, named like the files that a broker sets aside.
@@ -96,37 +88,11 @@ func (w *walkthrough) readSavedRecords() {
 }
 
 func newWalkthrough(t *testing.T, secured bool) *walkthrough {
-	w := &walkthrough{site: newSite(t, machines), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	w := &walkthrough{site: newSite(t, machines), codeBlocks: readManual(t)}
 	if w.secured = secured; secured {
 		w.issueCertificates()
 	}
-	for _, page := range []string{
-		"guide/own-files.md", "guide/operations.md", "guide/troubleshooting.md", "guide/migrate-in-place.md", "guide/upgrade.md",
-		"rare-operations.md", "migration.md", "runbooks.md",
-	} {
-		w.read(page)
-	}
 	return w
-}
-
-func (w *walkthrough) read(page string) {
-	text, err := os.ReadFile(docs + page)
-	check(w.t, err)
-	for section := range strings.SplitSeq(string(text), "\n## ") {
-		heading, _, _ := strings.Cut(section, "\n")
-		for i, m := range codeBlock.FindAllStringSubmatch(section, -1) {
-			w.blocks[blockID{heading, i}] = m[1]
-		}
-	}
-}
-
-func (w *walkthrough) block(heading string, index int) string {
-	id := blockID{heading, index}
-	if w.blocks[id] == "" {
-		w.t.Fatalf("no code block %d under %q", index, heading)
-	}
-	w.used[id] = true
-	return w.blocks[id]
 }
 
 // properties is the documented file for machine id, with a shorter session to save time.
@@ -199,7 +165,7 @@ func (w *walkthrough) checkLogin() {
 
 func (w *walkthrough) restart() {
 	w.await(2, w.block("Check each node", 0), "Nothing blocks")
-	for _, start := range []string{w.block("Restart a node", 1), w.block("Replace each node", 0)} {
+	for _, start := range []string{startInSync, w.block("Replace each node", 0)} {
 		w.run(1, w.block("Restart a node", 0))
 		w.signal(syscall.SIGTERM, 2)
 		w.run(2, start)
@@ -224,7 +190,7 @@ func (w *walkthrough) finishMigration() {
 func (w *walkthrough) replaceNode() {
 	w.lose(3)
 	if w.manual {
-		w.run(1, w.block("Remove a controller", 0))
+		w.run(1, w.block("Remove a controller", 1))
 	}
 	w.rebuild(3)
 }
@@ -233,7 +199,7 @@ func (w *walkthrough) rebuild(id int) {
 	if w.manual {
 		w.run(id, w.block(byHand, 1))
 	} else {
-		w.run(id, w.block("Replace a broker or a disk", 0))
+		w.run(id, w.block("With your own files", 0))
 	}
 	w.awaitVoters(id)
 }
@@ -249,7 +215,7 @@ func (w *walkthrough) startBroker() {
 
 func (w *walkthrough) addBroker() {
 	w.startBroker()
-	w.run(1, w.block("Add a broker and fill it", 0))
+	w.run(1, w.block("Fill the broker", 1))
 	for _, factor := range []string{"factor 4", "factor 3"} {
 		w.await(1, strings.ReplaceAll(w.block("Change a replication factor", 0), "factor 4", factor), "Done|nothing to move")
 	}
@@ -257,8 +223,8 @@ func (w *walkthrough) addBroker() {
 }
 
 func (w *walkthrough) move(replicas string) {
-	w.run(1, strings.ReplaceAll(w.block("Move partitions", 0), "[1, 2, 4]", replicas))
-	w.await(1, w.block("Move partitions", 1), "orders-0 is completed")
+	w.run(1, strings.ReplaceAll(w.block("Move a partition", 0), "[1, 2, 4]", replicas))
+	w.await(1, w.block("Move a partition", 1), "orders-0 is completed")
 }
 
 func (w *walkthrough) recoverQuorum() {
@@ -270,7 +236,7 @@ func (w *walkthrough) recoverQuorum() {
 	w.await(1, w.block("Check replication", 0), `^$`)
 	w.lose(2, 3)
 	w.signal(syscall.SIGTERM, 1, 4)
-	w.await(1, w.block(heading, 0), "nothing is changed without --execute")
+	w.compare(heading, 0, w.await(1, w.block(heading, 0), "without --execute"), `node \d|offset \d+`)
 	w.run(1, w.block(heading, 1))
 	w.start(4)
 	w.await(1, w.block(heading, 2), `^ID.*\n([14] .*\n){2}$`)

@@ -9,13 +9,17 @@ import (
 
 const (
 	// healthy is the output of health without a finding, which would follow an empty line.
-	healthy  = `(?m)^Healthy: controller \d+ leads 3 of 3 voters; %d of %[1]d brokers serving; \d+ partitions?\.\n(.+\n)*\z`
-	complete = "The quorum is complete: 3 of 3"
+	healthy   = `(?m)^Healthy: controller \d+ leads 3 of 3 voters; %d of %[1]d brokers serving; \d+ partitions?\.\n(.+\n)*\z`
+	complete  = "The quorum is complete: 3 of 3"
+	onNewDisk = "Start the node on the new disk"
+	// dates match what depends on the day and on the build, and leader matches who has won an election.
+	dates  = `\d{4}-\d\d-\d\d\b|v\d+\.\d+\.\d+\S*`
+	leader = `controller \d leads`
 )
 
 // install is the page's command for a host.
 func (n *network) install(host string) string {
-	line, _, _ := strings.Cut(n.block("Replace a disk", 0), "\n")
+	line, _, _ := strings.Cut(n.block(onNewDisk, 0), "\n")
 	return strings.ReplaceAll(line, "kafka-1", host)
 }
 
@@ -30,10 +34,12 @@ func (n *network) installTogether(hosts ...string) (script string) {
 func (n *network) firstDay() {
 	n.t.Helper()
 	start := n.block("Start the hosts", 0)
-	n.admin(n.block("Write the files", 0), regexp.QuoteMeta(strings.ReplaceAll("\n"+strings.TrimSpace(start), "\n", "\n  ")))
-	n.admin("cd ..\n"+start, "founds the cluster once all other", "No answer yet from kafka-3:9093", complete, fmt.Sprintf(healthy, 3))
-	n.admin(n.block("Connect an application", 0), "Created user shop")
-	n.admin(n.block("Connect an application", 1), "(?m)^first-order$")
+	printed := n.admin(n.block("Write the files", 0), regexp.QuoteMeta(strings.ReplaceAll("\n"+strings.TrimSpace(start), "\n", "\n  ")))
+	n.compare("Write the files", 0, printed, dates)
+	printed = n.admin("cd ..\n"+start, "founds the cluster once all other", fmt.Sprintf(healthy, 3))
+	n.compare("Start the hosts", 0, printed, dates, leader)
+	n.follow("Connect an application", 0)
+	n.follow("Connect an application", 1)
 }
 
 // keepNumbering writes numbers with acks=all, one at a time, and notes each that was acknowledged.
@@ -74,11 +80,13 @@ func TestInitPages(t *testing.T) {
 	n := newNetwork(t, 4)
 	n.firstDay()
 	stop := n.keepNumbering()
-	n.admin(n.block("Add a broker", 0), "The cluster exists", fmt.Sprintf(healthy, 4))
-	n.admin(n.block("Add a user", 0), "Created user reports")
-	n.admin(n.block("Add a user", 1))
-	n.admin(n.block("Remove a user", 0), "Removed user reports: 1 credential, 6 ACLs, 0 quotas")
-	n.admin(n.block("Rotate a certificate", 0), "Renewed the certificates", "Installed the certificate of kafka-3")
+	n.admin(n.block("Start the broker", 0), "The cluster exists", fmt.Sprintf(healthy, 4))
+	n.follow("Add a user", 0)
+	n.follow("Add a user", 1)
+	n.follow("Check what a user may do", 0)
+	n.follow("Remove a user", 0)
+	n.followUntilShown("Remove a user", 1)
+	n.follow("Renew the certificates", 0, dates)
 	for _, host := range threeHosts {
 		n.eventually("ssh " + host + " grep -q Reloaded /var/log/ottla.log")
 	}
@@ -96,11 +104,7 @@ func TestInitPages(t *testing.T) {
 	n.admin(n.installTogether(all...)+"ottla health --wait 80s", "4 of 4 brokers") // in place of systemd
 	n.awaitTraffic()
 	stop()
-	for id := range n.blocks {
-		if !n.used[id] {
-			t.Errorf("code block %d under %q was not run", id.index, id.heading)
-		}
-	}
+	n.requireUsed(guide("three-nodes", "security", "remove-a-user", "renew-certificates"))
 }
 
 // TestInitWithReplacedDisks starts with the case that --initial-controllers loses: only kafka-2 has a topic, and is down when the founder
@@ -126,7 +130,7 @@ func TestInitWithReplacedDisks(t *testing.T) {
 	n.admin(n.install("kafka-3"))
 	n.eventually("ssh kafka-1 grep -q Joining /var/log/ottla.log")
 	n.admin(n.install("kafka-2"))
-	n.admin(n.block("Replace a disk", 0), complete, "3 of 3 voters; 3 of 3 brokers")
+	n.admin(n.block(onNewDisk, 0), complete, "3 of 3 voters; 3 of 3 brokers")
 
 	for _, host := range []string{"kafka-2", "kafka-3", "kafka-1"} {
 		n.awaitTraffic()
@@ -138,7 +142,7 @@ func TestInitWithReplacedDisks(t *testing.T) {
 		n.switchOff(host)
 		n.newDisk(host)
 		n.boot(host)
-		n.admin(strings.ReplaceAll(n.block("Replace a disk", 0), "kafka-1", host), complete, "3 of 3 voters; 3 of 3 brokers")
+		n.admin(strings.ReplaceAll(n.block(onNewDisk, 0), "kafka-1", host), complete, "3 of 3 voters; 3 of 3 brokers")
 	}
 	stop()
 	n.admin("ottla topics --list", "(?m)^late$")

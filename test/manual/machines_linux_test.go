@@ -19,12 +19,13 @@ import (
 const administrator = "admin"
 
 // network is the machines of guide/three-nodes.md. Each has its own namespaces and its own XFS disk, so that commands run
-// as the page writes them. testdata/machines has the scripts that boot them, and that stand in for ssh, scp and sudo.
+// as the page writes them. testdata/machines has the scripts that boot them, and that stand in for ssh, scp, sudo and systemctl.
 type network struct {
-	*walkthrough // for its code blocks
-	root         string
-	environment  []string
-	running      map[string]*exec.Cmd
+	*codeBlocks
+	t           *testing.T
+	root        string
+	environment []string
+	running     map[string]*exec.Cmd
 }
 
 func newNetwork(t *testing.T, hosts int) *network {
@@ -32,12 +33,7 @@ func newNetwork(t *testing.T, hosts int) *network {
 	if _, err := exec.LookPath("mkfs.xfs"); err != nil || os.Geteuid() != 0 {
 		t.Skip("this test needs root and mkfs.xfs, for namespaces and disks")
 	}
-	n := &network{
-		walkthrough: &walkthrough{site: &site{t: t}, blocks: map[blockID]string{}, used: map[blockID]bool{}},
-		root:        t.TempDir(), running: map[string]*exec.Cmd{},
-	}
-	n.read("guide/three-nodes.md")
-	n.read("guide/security.md")
+	n := &network{codeBlocks: readManual(t), t: t, root: t.TempDir(), running: map[string]*exec.Cmd{}}
 	self, err := os.Executable()
 	check(t, err)
 	check(t, os.Symlink(self, filepath.Join(n.root, "ottla")))
@@ -141,14 +137,15 @@ func (n *network) admin(script string, patterns ...string) string {
 	return out
 }
 
-// refused runs a script that must fail.
-func (n *network) refused(script string, patterns ...string) {
+// refused runs a script that must fail, and returns its output.
+func (n *network) refused(script string, patterns ...string) string {
 	n.t.Helper()
 	out, err := n.try(script)
 	if err == nil {
 		n.t.Fatal("the command has succeeded")
 	}
 	n.match(out, patterns...)
+	return out
 }
 
 func (n *network) match(out string, patterns ...string) {
@@ -164,4 +161,29 @@ func (n *network) match(out string, patterns ...string) {
 func (n *network) eventually(script string) {
 	n.t.Helper()
 	n.admin("until " + script + "; do sleep 0.2; done >/dev/null 2>&1")
+}
+
+// follow runs a block of a page, which must succeed and print what the page shows, apart from what varying matches.
+func (n *network) follow(heading string, index int, varying ...string) {
+	n.t.Helper()
+	n.compare(heading, index, n.admin(n.block(heading, index)), varying...)
+}
+
+// followUntilShown repeats a block that changes nothing until it prints what the page shows. The block may fail.
+func (n *network) followUntilShown(heading string, index int, varying ...string) {
+	n.t.Helper()
+	for began := time.Now(); ; time.Sleep(500 * time.Millisecond) {
+		out, _ := n.try(n.block(heading, index))
+		if n.shows(heading, index, out, varying...) || time.Since(began) > patience {
+			n.compare(heading, index, out, varying...)
+			return
+		}
+	}
+}
+
+// background runs a script until the test ends.
+func (n *network) background(script string) {
+	cmd := n.command(n.t.Context(), script)
+	check(n.t, cmd.Start())
+	n.t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed
 }

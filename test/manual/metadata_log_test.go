@@ -32,7 +32,7 @@ func TestMoveTheMetadataLog(t *testing.T) {
 		w.configure(id, settings)
 
 		w.run(id, w.block(movingLog, 0))
-		w.run(id, w.block("Restart a node", 1))
+		w.run(id, startInSync)
 		w.await(1, "ottla console-consumer --partition 0 --offset 0 --max-messages 1"+topic, "only-copy")
 	}
 	w.await(1, "ottla metadata-quorum describe --status", `CurrentVoters:(.*"id"){3}.*\nCurrentObservers:\s*\[\]`)

@@ -43,7 +43,7 @@ func TestRestoreFromVolumeSnapshots(t *testing.T) {
 			w.run(last, w.block(restoring, 1))
 		}
 		for _, id := range order {
-			w.run(id, w.block(restoring, 2))
+			w.compare(restoring, 2, w.await(id, w.block(restoring, 2), ""))
 		}
 		w.await(1, w.block("Check replication", 0), `^$`)
 		w.expectRecords(order, acked)

@@ -165,10 +165,11 @@ func (s *site) run(id int, block string) {
 	}
 }
 
-// await repeats a command until it succeeds with output that matches want. Only commands that talk
-// to the cluster are repeated: they may arrive during an election.
-func (s *site) await(id int, line, want string) {
+// await repeats a command until it succeeds with output that matches want, and returns that. Only commands
+// that talk to the cluster are repeated: they may arrive during an election.
+func (s *site) await(id int, line, want string) string {
 	s.t.Helper()
+	line = strings.TrimSpace(line)
 	usesVariable := strings.Contains(line, "ottla ") && !explicitTarget.MatchString(line)
 	if binary, _ := os.Readlink(s.path(id, "bin/ottla")); usesVariable && binary != s.current { // an earlier release may lack it
 		line += " --bootstrap-server kafka-1:9092"
@@ -192,10 +193,10 @@ func (s *site) await(id int, line, want string) {
 		out, err := cmd.CombinedOutput()
 		if string(out) != previous {
 			previous = string(out)
-			s.t.Logf("kafka-%d$ %s (error: %v)\n%s", id, strings.TrimSpace(line), err, out)
+			s.t.Logf("kafka-%d$ %s (error: %v)\n%s", id, line, err, out)
 		}
 		if err == nil && pattern.Match(out) {
-			return
+			return previous
 		}
 		if ctx.Err() != nil || (!usesVariable && !strings.Contains(line, "--bootstrap-")) {
 			s.t.Fatalf("want success and output that matches %q", want)

@@ -44,7 +44,7 @@ func TestUpgradePage(t *testing.T) {
 func (w *walkthrough) upgrade(id int) {
 	own := strings.NewReplacer("kafka-2", fmt.Sprint("kafka-", id), "--id 2", fmt.Sprint("--id ", id))
 	w.await(id, own.Replace(w.block("Upgrade", 0)), "Nothing blocks")
-	w.run(id, own.Replace(w.block("Upgrade", 1)))
+	w.compare("Upgrade", 1, w.await(id, own.Replace(w.block("Upgrade", 1)), ""), `Node \d`)
 	w.signal(syscall.SIGTERM, id)
 	w.run(id, w.block("Upgrade", 2))
 }

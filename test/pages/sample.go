@@ -2,6 +2,7 @@ package pages
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +15,7 @@ var alwaysVarying = []string{`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d([.,]\d+)?Z?`, `\
 // Matches reports whether output is the sample. It ignores empty lines, the width of spaces, and what
 // alwaysVarying or one of the regular expressions in varying matches.
 func (s Sample) Matches(output string, varying ...string) bool {
-	masks := regexp.MustCompile(strings.Join(append(varying[:len(varying):len(varying)], alwaysVarying...), "|"))
+	masks := regexp.MustCompile(strings.Join(slices.Concat(alwaysVarying, varying), "|"))
 	pattern := `\A`
 	for line := range strings.Lines(constantPart(string(s), masks)) {
 		if line == "...\n" {

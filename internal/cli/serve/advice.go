@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	replacementGuide = command.ManualURL + "guide/operations.md#replace-a-broker-or-a-disk"
+	replacementGuide = command.ManualURL + "guide/replace-a-disk.md"
 	movingGuide      = command.ManualURL + "rare-operations.md#move-the-metadata-log"
 )
 

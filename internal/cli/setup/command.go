@@ -74,7 +74,7 @@ func (d *directory) printWarnings(w io.Writer) {
 		fmt.Fprintln(w, "Warning: a single node has no replica. It stops with its host, and loses its records with its disk. For production, name three hosts.")
 	case d.hasOneController && len(d.added) > 0 && !d.isNew:
 		fmt.Fprintf(w, "Warning: %s stays the only controller, and topics keep one replica. To change that, see %s\n",
-			d.Hosts[0].Name, command.ManualURL+"guide/operations.md#add-a-controller")
+			d.Hosts[0].Name, command.ManualURL+"guide/add-a-controller.md")
 	}
 	if d.notAfter.Equal(d.authority.NotAfter()) {
 		fmt.Fprintf(w, "Warning: the CA expires on %s, and the certificates with it. Move the cluster to another CA before that.\n", d.notAfter.Format(time.DateOnly))

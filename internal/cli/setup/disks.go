@@ -97,7 +97,7 @@ func (in *installation) checkRejoin(cfg *config.Node) error {
 			"To start an empty cluster instead, stop and empty any other broker, remove %s, and run this command again. Nothing was changed",
 			cfg.MetadataLogDir, in.installed(formattedFile))
 	}
-	in.report("This host founds no cluster again. If most controllers have lost their data, see %s", command.ManualURL+"guide/operations.md#recover-a-lost-quorum")
+	in.report("This host founds no cluster again. If most controllers have lost their data, see %s", command.ManualURL+"guide/lost-quorum.md")
 	return nil
 }
 

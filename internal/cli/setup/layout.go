@@ -209,7 +209,7 @@ func (l *layout) addControllers(r *request) error {
 		for _, name := range r.controllers {
 			if h := l.host(name); h == nil || h.IsBroker {
 				return fmt.Errorf("--controllers %s: the cluster has its controllers, and ottla init adds only brokers; see %s",
-					name, command.ManualURL+"guide/operations.md#add-a-controller")
+					name, command.ManualURL+"guide/add-a-controller.md")
 			}
 		}
 	case n != 3 && n != 5:

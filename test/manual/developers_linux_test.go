@@ -1,0 +1,105 @@
+package manual
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+func TestFirstSteps(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t, 0)
+	headings := []string{"Start a node", "Write and read records", "Kill the node"}
+	script := "trap 'kill $!' EXIT\n"
+	for _, heading := range headings { // in one shell, which knows the server's process
+		script += n.block(heading, 0) + "echo ===\n"
+	}
+	outputs := strings.Split(n.admin(script), "===\n")
+	for i, heading := range headings {
+		n.compare(heading, 0, outputs[i], dates, ".*Killed.*")
+	}
+	n.requireUsed(guide("first-steps"), "Build Ottla")
+}
+
+func newDevelopersCluster(t *testing.T) *network {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("this test needs jq")
+	}
+	n := newNetwork(t, 3)
+	n.admin(n.block("Write the files", 0))
+	n.admin(n.installTogether(threeHosts...) + "ottla health --wait 80s")
+	return n
+}
+
+// write is a command that writes JSON lines to a topic.
+func write(topic string, lines ...string) string {
+	return "printf '%s\\n' '" + strings.Join(lines, "' '") + "' | ottla console-producer --json --topic " + topic
+}
+
+func TestPagesOnRecords(t *testing.T) {
+	t.Parallel()
+	n := newDevelopersCluster(t)
+	n.admin("ottla topics --create --topic orders --config retention.ms=-1; ottla topics --create --topic orders-dead")
+	n.admin(write("orders", `{"timestamp":1799150400000,"key":"anna","value":"{\"item\":\"book\"}"}`, `{"timestamp":1799150400001,"key":"ben","value":"{}"}`))
+	n.follow("Search a span of time", 0)
+	n.admin(n.block("See the last records", 0), `(?s)"anna".*"ben"`)
+
+	n.admin(write("orders-dead",
+		`{"key":"anna","value":"2 lamps","headers":[{"key":"trace","value":"a1"},{"key":"error","value":"no price"}]}`,
+		`{"key":"ben","value":"1 desk","headers":[{"key":"error","value":"no price"}]}`))
+	n.follow("Save the dead letters", 0)
+	n.follow("Send them", 0)
+	n.follow("Send them", 1)
+	n.admin(write("orders-dead", `{"value":"later"}`))
+	n.follow("Delete what you have sent", 0)
+	n.admin("ottla console-consumer --topic orders-dead --from-beginning --exit-at-end", "later\nProcessed a total of 1 ")
+
+	// One cluster plays both parts.
+	n.admin("ottla topics --create --topic staged")
+	toItself := strings.NewReplacer("-b prod-1:9092 ", "", "-b staging-1:9092 --topic orders", "--topic staged")
+	n.compare("Copy records to another cluster", 0, n.admin(toItself.Replace(n.block("Copy records to another cluster", 0))), numbers)
+	n.admin("ottla console-consumer --topic staged --from-beginning --exit-at-end", "2 lamps\n1 desk\n")
+
+	n.admin("ottla topics --create --topic customers --partitions 3 --config cleanup.policy=compact")
+	n.admin(write("customers --partition 0", `{"key":"anna","value":"1"}`, `{"key":"anna","value":"2"}`))
+	n.follow("Give the topic a deadline", 0)
+	n.followUntilShown("Write the tombstones", 0)
+	n.follow("Write the tombstones", 1)
+	n.admin(strings.Replace(n.block("Give the topic a deadline", 0), "lag.ms=86400000", "lag.ms=1000", 1))
+	n.followUntilShown("Prove it", 0)
+	n.requireUsed(guide("find-records", "dead-letters", "copy-records", "erase"))
+}
+
+func TestPagesOnApplications(t *testing.T) {
+	t.Parallel()
+	n := newDevelopersCluster(t)
+	n.admin(`ottla topics --create --topic orders --partitions 4; ottla topics --create --topic orders-old --partitions 4
+		ottla users add shop --file shop.properties; ottla users add billing --file billing.properties
+		ottla acls --add --allow-principal User:shop --operation Write --topic orders
+		ottla acls --add --allow-principal User:billing --operation Read --topic orders --group billing`)
+	const (
+		asShop    = " --command-config shop.properties --command-property client.id=till-1"
+		asBilling = " --command-config billing.properties --command-property client.id=biller"
+	)
+	n.eventually("ottla topics --command-config billing.properties --list | grep -x orders")
+	n.admin("seq 1000 | ottla console-producer --topic orders --partition 3" + asShop)
+	n.admin(`ottla consumer-groups --reset-offsets --group billing --topic orders:3 --to-offset 900 --execute`)
+	n.followUntilShown("Skip a record", 0)
+	n.admin(strings.Replace(n.block("Skip a record", 1), " --json", asBilling+" --json", 1))
+	n.admin("jq .offset skipped.jsonl", `(?s)\A900\n.*907\n\z`)
+
+	const till = "while :; do echo order; sleep 0.1; done | ottla console-producer --topic orders"
+	n.background(till + asShop)
+	n.background("ottla console-consumer --topic orders --group billing" + asBilling)
+	n.eventually("ottla consumer-groups --describe --group billing --state | grep Stable")
+	const ofClients = `, when broker.*|10\.[\d.]+`
+	n.followUntilShown("One topic", 0, ofClients, numbers)
+	n.followUntilShown("Topics that nobody reads", 0, ofClients, numbers)
+	n.follow("Skip a record", 2, `\d members?`)
+	n.follow("Read the last hour again", 0)
+
+	n.follow("Change a password", 0)
+	n.background(till + " --command-config shop-new.properties --command-property client.id=till-2")
+	n.followUntilShown("Change a password", 1, ofClients, dates, numbers)
+	n.requireUsed(guide("move-a-group", "who-uses-a-topic", "change-a-password"))
+}
