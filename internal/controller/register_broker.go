@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"log/slog"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -134,10 +135,19 @@ func (c *Controller) beginCleanup(r *pendingRegistration, previous *cluster.Brok
 		r.reason = "restart after an unclean shutdown"
 	}
 	if previous != nil && (r.req.HasCrashed() || (r.reportsCleanShutdown && !clean)) {
-		c.cfg.Conditions.Refuse(condition.Refusal{Case: condition.Case{Reason: condition.UncleanRestart, Address: fmt.Sprint(r.req.BrokerId)}})
+		c.cfg.Conditions.Refuse(uncleanRestart(r.req, previous))
 	}
 	c.state.cluster.BeginOperation(r.req.BrokerId, leavesISRs)
 	r.cleanup = c.state.replication.RemovePreviousIncarnation(r.req.BrokerId, clean, &r.changes)
+}
+
+func uncleanRestart(req *protocol.BrokerRegistrationRequest, previous *cluster.Broker) condition.Refusal {
+	restart := condition.Refusal{Case: condition.Case{Reason: condition.UncleanRestart, Address: fmt.Sprint(req.BrokerId)}}
+	keepsDirectory := slices.ContainsFunc(req.LogDirs, func(id uuid.UUID) bool { return slices.Contains(previous.Dirs, id) })
+	if len(previous.Dirs) > 0 && !keepsDirectory {
+		restart.Detail = condition.OnNewDirectories
+	}
+	return restart
 }
 
 // registrationRejection identifies a logged rejection, so that the broker's retries are not logged

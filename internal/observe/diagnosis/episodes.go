@@ -93,5 +93,9 @@ func restartFinding(broker int32, c *episodes) Finding {
 		f.Title = fmt.Sprintf("Broker %d has restarted %d times without a clean shutdown", broker, c.count)
 		f.Evidence = []string{fmt.Sprintf("first %v ago and last %v ago", c.firstAgo, c.lastAgo)}
 	}
+	if c.detail == condition.OnNewDirectories && c.count == 1 {
+		f.Title = fmt.Sprintf("Broker %d has restarted on new log directories %v ago", broker, c.lastAgo)
+		f.Remedies = []string{"if you have replaced its disk, do nothing; otherwise check that its volume is mounted, and outlives its container"}
+	}
 	return f
 }
