@@ -39,23 +39,14 @@ func write(topic string, lines ...string) string {
 func TestPagesOnRecords(t *testing.T) {
 	t.Parallel()
 	n := newDevelopersCluster(t)
-	n.admin("ottla topics --create --topic orders --config retention.ms=-1; ottla topics --create --topic orders-dead")
+	n.admin("ottla topics --create --topic orders --config retention.ms=-1")
 	n.admin(write("orders", `{"timestamp":1799150400000,"key":"anna","value":"{\"item\":\"book\"}"}`, `{"timestamp":1799150400001,"key":"ben","value":"{}"}`))
 	n.follow("Search a span of time", 0)
 	n.admin(n.block("See the last records", 0), `(?s)"anna".*"ben"`)
 
-	n.admin(write("orders-dead",
-		`{"key":"anna","value":"2 lamps","headers":[{"key":"trace","value":"a1"},{"key":"error","value":"no price"}]}`,
-		`{"key":"ben","value":"1 desk","headers":[{"key":"error","value":"no price"}]}`))
-	n.follow("Save the dead letters", 0)
-	n.follow("Send them", 0)
-	n.follow("Send them", 1)
-	n.admin(write("orders-dead", `{"value":"later"}`))
-	n.follow("Delete what you have sent", 0)
-	n.admin("ottla console-consumer --topic orders-dead --from-beginning --exit-at-end", "later\nProcessed a total of 1 ")
-
 	// One cluster plays both parts.
 	n.admin("ottla topics --create --topic staged")
+	n.admin(write("orders", `{"value":"2 lamps"}`, `{"value":"1 desk"}`))
 	toItself := strings.NewReplacer("-b prod-1:9092 ", "", "-b staging-1:9092 --topic orders", "--topic staged")
 	n.compare("Copy records to another cluster", 0, n.admin(toItself.Replace(n.block("Copy records to another cluster", 0))), numbers)
 	n.admin("ottla console-consumer --topic staged --from-beginning --exit-at-end", "2 lamps\n1 desk\n")
@@ -67,7 +58,29 @@ func TestPagesOnRecords(t *testing.T) {
 	n.follow("Write the tombstones", 1)
 	n.admin(strings.Replace(n.block("Give the topic a deadline", 0), "lag.ms=86400000", "lag.ms=1000", 1))
 	n.followUntilShown("Prove it", 0)
-	n.requireUsed(guide("find-records", "dead-letters", "copy-records", "erase"))
+	n.requireUsed(guide("find-records", "copy-records", "erase"))
+}
+
+// TestPageOnDeadLetters works with the rights of an application.
+func TestPageOnDeadLetters(t *testing.T) {
+	t.Parallel()
+	n := newDevelopersCluster(t)
+	n.admin("ottla users add shop --file shop.properties; ottla topics --create --topic shop.orders; ottla topics --create --topic shop.dead")
+	n.admin(write("shop.dead",
+		`{"key":"anna","value":"2 lamps","headers":[{"key":"trace","value":"a1"},{"key":"error","value":"no price"}]}`,
+		`{"key":"ben","value":"1 desk","headers":[{"key":"error","value":"no price"}]}`))
+	asShop := func(heading string, index int, patterns ...string) string {
+		return n.admin("OTTLA_COMMAND_CONFIG=shop.properties\n"+n.block(heading, index), patterns...)
+	}
+	follow := func(heading string, index int) { n.compare(heading, index, asShop(heading, index)) }
+	follow("Save the dead letters", 0)
+	follow("Save the dead letters", 0) // it has not moved the group
+	follow("Send them", 0)
+	follow("Send them", 1)
+	n.admin(write("shop.dead", `{"value":"later"}`))
+	follow("Note what you have sent", 0)
+	asShop("Save the dead letters", 0, `(?s)a total of 1 .*"later"`)
+	n.requireUsed(guide("dead-letters"))
 }
 
 func TestPagesOnApplications(t *testing.T) {

@@ -100,6 +100,8 @@ func TestPagesOnRepairs(t *testing.T) {
 	n.newDisk("kafka-1")
 	n.boot("kafka-1")
 	n.follow(onNewDisk, 0, leader)
+	n.admin("ottla health", "NOTE: Broker 1 has restarted on new log directories")
+	n.follow(onNewDisk, 1)
 	n.requireUsed(guide("rebuild-a-replica", "replace-a-disk"), "With your own files")
 }
 
