@@ -6,4 +6,12 @@
 // only in the env that they pass.
 //
 // Never makes a decision about the cluster. It owns only the order of startup and shutdown.
+//
+// A node resolves a peer's host name for every new connection. Connecting and logging in may take
+// socket.connection.setup.timeout.ms, which doubles after each failure, up to
+// socket.connection.setup.timeout.max.ms.
+//
+// A starting broker waits for a config provider that hangs. If a provider fails, or a dynamic key or
+// trust store cannot be loaded, the listener that needs it stays closed. A node does not start without
+// the stores of a listener that nodes use among themselves.
 package node

@@ -21,5 +21,13 @@
 // TestMixedWithKafka -aiven JARS tests a takeover from Aiven's plugin. It needs the plugin built from its
 // commit 8fb15816, without Iceberg and with imports adapted to Kafka 4.4.0.
 //
+// A missing transaction index is an error if its segment has aborted records; Kafka treats it as empty.
+// If the metadata lacks a partition's first segments but the store has them, a new leader keeps its log
+// start offset, where Kafka's leader skips those segments.
+//
+// While the store is only slow, a Fetch returns no remote records and no error. A Fetch that also finds
+// local records returns them at once, and the remote ones in a later Fetch. If a Kafka controller has
+// added partitions to __remote_log_metadata, no value of the partition count in the settings is safe.
+//
 // Sources: KIP-405, KIP-950 (disabling), KIP-956 (quotas), KIP-1005, KIP-1023, KIP-1075.
 package tiered

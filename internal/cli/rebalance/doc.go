@@ -28,6 +28,9 @@
 // the previous rates of a fenced broker stay in the journal until a later run restores them. A rate
 // without list entries throttles no replication.
 //
+// The run checks every 100 ms that no other tool has deleted its throttle. With --remove-brokers or
+// --topic, it exits with 0 once it has met that request, even if other partitions could not move.
+//
 // To find a move that never ends, the run compares the lowest backlog of successive periods, each an
 // eighth of --stall-timeout. Single samples would mislead, because Kafka's throttle copies in bursts.
 //
@@ -42,6 +45,12 @@
 //     the check of free space before each batch still applies.
 //   - The user may not describe a topic that appears in DescribeLogDirs and not in Metadata. A topic
 //     that is only on brokers that are down stays hidden.
+//
+// A replica of a failed directory stays if no other broker can take it. The plan says so, and a plain
+// --execute exits with 1. Partitions leave a wholly cordoned broker only to empty it or to relieve its
+// disk.
+//
+// A second Ctrl-C interrupts the cleanup that the first one has started.
 //
 // Sources: KIP-73 (throttles), KIP-113 (directories), KIP-455 (reassignments), KIP-1066 (cordoning).
 package rebalance

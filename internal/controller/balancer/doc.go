@@ -34,6 +34,10 @@
 // out brokers fill a disk to a lower level than the one to which a full disk is emptied. And once
 // replicas have left a full disk, no more leave it for space until their files are deleted.
 //
+// A broker that an operator has emptied stays empty until it gets a replica, is uncordoned or unregistered,
+// or starts with only new disks. The balancer may refill it if the operator pauses for more than 30 s
+// between moves, or empties it while the balancer is off.
+//
 // At most 100 moves run at once. A broker receives, and a leader sends, at most 20 replicas and ten
 // seconds' worth of bytes at once; a larger log travels alone. The balancer cancels a move only if the
 // partition keeps its leader, its ELR and min.insync.replicas without the new replicas.

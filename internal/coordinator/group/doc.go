@@ -20,6 +20,12 @@
 // last. A large target assignment is computed from a snapshot. It takes effect for its own epoch even
 // if the group has moved on, so that members who keep joining and leaving cannot starve it.
 //
+// A group's epoch grows by one when its coordinator moves between Kafka and Ottla. Unlike in Kafka, a
+// member that joins a share group while an administrator changes its offsets gets
+// COORDINATOR_LOAD_IN_PROGRESS, and retries.
+//
+// The built-in assignors balance as Kafka's do, but may give a partition to another member.
+//
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of
 // offsets), KIP-345 (static members), KIP-389 (group size), KIP-394 (known member id), KIP-447
 // (stable offsets), KIP-496 (OffsetDelete), KIP-518 and KIP-848 (ListGroups filters), KIP-559

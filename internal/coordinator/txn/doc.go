@@ -13,6 +13,14 @@
 // A marker invalidates a verification that is still running for its producer (package
 // storage/producer), so a late write cannot reopen the transaction.
 //
+// If a producer begins a transaction while the markers of its previous one are being written, Ottla
+// holds the request for up to about half a second; Kafka returns CONCURRENT_TRANSACTIONS at once. If a
+// partition refuses a marker, the coordinator keeps sending it; Kafka gives up if the partition has
+// fenced the marker's epoch.
+//
+// If a record has an unknown version, the coordinator warns and forgets that transactional id. The
+// operator then restarts the producer, and runs `ottla transactions find-hanging`.
+//
 // Sources: KIP-98, KIP-360 (epoch bump), KIP-588 (PRODUCER_FENCED), KIP-664 (describe and list),
 // KIP-890 (verification, transaction version 2), KIP-939 (two-phase commit), KIP-1228 (marker version).
 package txn
