@@ -12,5 +12,17 @@
 //
 // Never exits the process or touches its streams: Main gets them and returns the exit code.
 //
+// # Input files and lists
+//
+// In a JSON file, a repeated field, a negative partition or broker, or a missing "partitions" or "topics"
+// is an error. JSON and properties files may start with a byte order mark, and may then be in UTF-16. The
+// file of --from-file may have a header, and semicolons or tabs instead of commas.
+//
+// If a topic's list of throttled replicas would exceed 32,767 bytes, reassign-partitions --throttle sets it
+// to "*". A user without Describe on the cluster lists only the groups that it may describe, and gets no
+// warning of the others.
+//
+// Without --bootstrap-server, a command waits for a server that is still starting.
+//
 // Sources: the behaviour of the tools of Kafka 4.4.0.
 package cli

@@ -19,6 +19,11 @@
 // records. A controller listener serves with the file's stores until the node has loaded the metadata
 // log.
 //
+// # Environment variables
+//
+// A line break without a backslash stays in the value of a KAFKA_* variable, where Kafka's image ends the
+// value. In super.users and in mapping rules, such a line break is an error.
+//
 // Sources: the settings of Apache Kafka 4.4.0 (settings.tsv), java.util.Properties for the file format,
 // KIP-226 (dynamic settings), KIP-631 (process.roles and the quorum).
 package config

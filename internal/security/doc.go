@@ -6,6 +6,9 @@
 // Never falls back to weaker security: a setting that it cannot honour, such as a Java class, is an
 // error that names the setting.
 //
+// Unlike in Kafka, a DENY is enforced if its host is ::1, has leading zeros, or is a list. And a login
+// whose OAuth token has an unknown key id waits for one reload of the JWKS, where Kafka refuses it.
+//
 // Sources: KIP-103 (listener prefixes), KIP-226 (dynamic updates), KIP-368 (re-authentication),
 // KIP-684 (client certificates on SASL_SSL).
 package security

@@ -6,4 +6,7 @@
 // console merge the brokers' reports.
 //
 // Never stores anything on disk, never grows beyond its Limits, and never checks an ACL itself.
+//
+// The table has room for one open connection to a topic per 32 KiB of the node's memory, up to 262,144. It
+// shows any further ones as closed.
 package traffic

@@ -26,6 +26,10 @@
 //
 // The built-in assignors balance as Kafka's do, but may give a partition to another member.
 //
+// Unlike in Kafka, OffsetFetch waits until the offsets that it returns are committed, and a JoinGroup or
+// SyncGroup that a new generation has overtaken gets REBALANCE_IN_PROGRESS. A group with a record of an
+// unknown type never expires.
+//
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of
 // offsets), KIP-345 (static members), KIP-389 (group size), KIP-394 (known member id), KIP-447
 // (stable offsets), KIP-496 (OffsetDelete), KIP-518 and KIP-848 (ListGroups filters), KIP-559

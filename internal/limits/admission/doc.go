@@ -37,5 +37,12 @@
 //
 // Outbound connections are not charged, because a node has only a few for each peer.
 //
+// # Figures
+//
+// A budget of 48 MiB holds the same 1 MB of metadata for about 375 slow clients, but different responses of
+// that size for only 48. A reader counts as stalled if the node could not write 32 KiB to it in 10 s. At
+// twice the budget, the node closes its slowest readers at once. Large requests are grouped into lanes by
+// API and size, and each lane keeps an eighth of queued.max.request.bytes available.
+//
 // Sources: KIP-72 (request memory), KIP-308 and KIP-402 (connection limits), KIP-612 (creation rate).
 package admission

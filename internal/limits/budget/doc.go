@@ -7,4 +7,8 @@
 // client, and reports what it holds.
 //
 // Never evicts anything, and never refuses state that is loaded or replicated.
+//
+// When a broker fails, the others take over its groups and transactional ids. The alert, ottla cluster
+// safe-to-stop and ottla migrate check therefore also count the state that each broker would have to take
+// over. A broker never refuses a transaction marker, although a marker can add producer state.
 package budget

@@ -7,4 +7,7 @@
 // Never changes the cluster, except through a Lab. Never works while nobody looks, and keeps no
 // state for a viewer but the login: the browser polls, and viewers share the cached snapshot,
 // census, journal and samples.
+//
+// The chart of fetched records counts offsets, so it includes transaction markers and compacted records.
+// The key "/" focuses the search.
 package console
