@@ -12,7 +12,7 @@
 //
 // Never exits the process or touches its streams: Main gets them and returns the exit code.
 //
-// # Input files and lists
+// # Rare cases
 //
 // In a JSON file, a repeated field, a negative partition or broker, or a missing "partitions" or "topics"
 // is an error. JSON and properties files may start with a byte order mark, and may then be in UTF-16. The
@@ -23,6 +23,14 @@
 // warning of the others.
 //
 // Without --bootstrap-server, a command waits for a server that is still starting.
+//
+// Two offsets for one partition in --from-file are an error, where Kafka's tool takes one of them. A tool
+// exits with 0 if the reader of its output ends early, as head does.
+//
+// At a batch that exceeds the tools' limit on decompression, console-consumer names the offset and goes on
+// with the other partitions. console-share-consumer releases the records, which uses up one delivery
+// attempt, and exits with an error. dump-log skips the rest of the batch from an oversized record on.
+// storage check works as usual, unless it must rebuild the batch.
 //
 // Sources: the behaviour of the tools of Kafka 4.4.0.
 package cli

@@ -3,4 +3,7 @@
 // Called by cli through the table of tools.
 //
 // Never drops a line or a record without saying so.
+//
+// With parse.key or parse.headers, the producer skips blank lines and a byte order mark, and refuses
+// UTF-16, unlike Kafka's.
 package console
