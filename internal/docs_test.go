@@ -12,6 +12,7 @@ import (
 var pages = []string{
 	"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "test/*.md", "test/explore/*.md",
 	"internal/*.md", "internal/*/README.md", "internal/replica/*/README.md", "internal/*/testdata/README.md",
+	"internal/security/*/README.md", "schemas/*.md",
 }
 
 var (
