@@ -75,7 +75,7 @@ func TestTheAdviceForAMovedMetadataLogWorks(t *testing.T) {
 	needs(t, os.Rename(filepath.Join(n.Data, "__cluster_metadata-0"), filepath.Join(dir, "__cluster_metadata-0")))
 	n.Set(t, "metadata.log.dir="+dir)
 	server = launchNode(t, n, "")
-	server.WaitFor(t, "replace-a-broker-or-a-disk")
+	server.WaitFor(t, "replace-a-disk.md")
 	steps := regexp.MustCompile(` lines: (.*?)\. .* delete the line directory.id from (\S+)\. `).FindStringSubmatch(server.Log())
 	if steps == nil {
 		t.Fatal(server.Log())

@@ -251,7 +251,7 @@ func TestTheAdviceForALostMetaPropertiesWorks(t *testing.T) {
 	file := filepath.Join(n.Data, "meta.properties")
 	needs(t, os.Remove(file))
 	server = launchNode(t, n, "")
-	server.WaitFor(t, "replace-a-broker-or-a-disk")
+	server.WaitFor(t, "replace-a-disk.md")
 	lines := regexp.MustCompile(`meta.properties is missing.* lines: (.*?)\. `).FindStringSubmatch(server.Log())
 	if lines == nil {
 		t.Fatal(server.Log())

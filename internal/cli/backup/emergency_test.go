@@ -76,7 +76,7 @@ func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 	s.backUp()
 	third.Stop()
 	s.settle()
-	const choice = `(--at \S+)  orders, .*, 3 offsets, \d+ bytes; then it was deleted`
+	const choice = `(--at \S+)  orders, .*, 3 offsets, \d+ B; then it was deleted`
 	line := restoreLine + "--topics orders "
 	at := s.advice(s.run(line, 1, "delete the topic", "1 offset"), choice)
 	s.run(topicsLine+"--delete --topic orders", 0)
