@@ -91,7 +91,7 @@ func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 	retention := strings.ReplaceAll(s.advice(out, `(ottla backup apply-retention .*)`), "'", "")
 	s.run(retention+" --dry-run", 0, "Would set the retention of 1 topic")
 	s.run(retention, 0, "Set the retention of 1 topic")
-	s.eventually(topicsLine+"--describe --topic orders", `[ ,]retention.ms=604800000`)
+	s.eventually("ottla configs --describe --all --topic orders"+atCluster, `(?m)^ +retention.ms=604800000 `) // inherited again
 	s.eventually(retention, "has a retention already")
 }
 
