@@ -61,7 +61,7 @@ type Def struct {
 	Dynamic    Dynamic
 	Status     Status
 	Reason     string // why the setting is not effective
-	Doc        string // what the setting does, in Markdown; empty for Kafka's node settings
+	Doc        string // what the setting does, in Markdown, for the manual and DescribeConfigs; empty for Kafka's node settings
 }
 
 // Sensitive reports whether the value must never leave the node in clear.

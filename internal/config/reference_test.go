@@ -42,7 +42,7 @@ func isOwn(d *Def) bool {
 func ownTable(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString("\n## Ottla's own settings\n\nThese are node settings, which Kafka ignores. " +
-		"DescribeConfigs lists one, with the text of its last column as documentation, only where it is set.\n\n" +
+		"DescribeConfigs lists such a setting only if you have set it.\n\n" +
 		"| Key | Type | Default | Update mode | What it does |\n|---|---|---|---|---|\n")
 	for _, d := range Defs(ScopeNode) {
 		if !isOwn(d) {
@@ -67,7 +67,7 @@ func referenceTable(title string, scope Scope) string {
 	var b strings.Builder
 	hasDocs := Defs(scope)[0].Doc != "" && scope != ScopeNode // these settings are all dynamic
 	if hasDocs {
-		fmt.Fprintf(&b, "\n## %s\n\nThese settings change at run time. DescribeConfigs returns the last column as their documentation.\n\n"+
+		fmt.Fprintf(&b, "\n## %s\n\nYou can change these settings at run time.\n\n"+
 			"| Key | Type | Default | Status | What it does |\n|---|---|---|---|---|\n", title)
 	} else {
 		fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Update mode | Status |\n|---|---|---|---|---|\n", title)
