@@ -29,5 +29,7 @@
 // local records returns them at once, and the remote ones in a later Fetch. If a Kafka controller has
 // added partitions to __remote_log_metadata, no value of the partition count in the settings is safe.
 //
+// Deleting a topic leaves empty directories in a file:// store.
+//
 // Sources: KIP-405, KIP-950 (disabling), KIP-956 (quotas), KIP-1005, KIP-1023, KIP-1075.
 package tiered
