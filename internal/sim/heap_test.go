@@ -112,4 +112,7 @@ func churnOnce(t *testing.T, c *Cluster, name string) {
 		t.Fatal(err)
 	}
 	c.RunFor(1800 * time.Millisecond)
+	for _, m := range c.Brokers() {
+		m.Node.Replicas().TakeBusyTopics() // as package inspect does on each node outside the simulator
+	}
 }

@@ -87,6 +87,7 @@ type Table struct {
 	openRows int
 	// The past rows are in two generations. A row that is used again moves to the newer one.
 	newer, older map[rowKey]*counts
+	newerLive    int // the length of newer after the last removal of deleted topics
 	// dropped has the last request among the rows that are gone, so a topic's last write and read are never lost.
 	dropped     map[subject]time.Duration
 	droppedLive int // its length after the last removal of deleted topics
@@ -150,6 +151,10 @@ func (t *Table) addPast(key rowKey, c counts) {
 		row.merge(*earlier)
 		delete(t.older, key)
 	}
+	if len(t.newer) > 2*t.newerLive { // so that short-lived topics do not push the others' clients out
+		maps.DeleteFunc(t.newer, func(key rowKey, _ *counts) bool { return t.nameOf(key.topic) == "" })
+		t.newerLive = len(t.newer)
+	}
 	if len(t.newer) >= t.limits.Past/2 {
 		t.dropOlder()
 	}
@@ -161,6 +166,7 @@ func (t *Table) dropOlder() {
 		t.dropped[key.subject] = max(t.dropped[key.subject], row.last)
 	}
 	t.older, t.newer = t.newer, map[rowKey]*counts{}
+	t.newerLive = 0
 	if len(t.dropped) > 2*t.droppedLive {
 		maps.DeleteFunc(t.dropped, func(s subject, _ time.Duration) bool { return t.nameOf(s.topic) == "" })
 		t.droppedLive = len(t.dropped)

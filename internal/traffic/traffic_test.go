@@ -189,3 +189,19 @@ func BenchmarkCount(b *testing.B) {
 		})
 	}
 }
+
+func TestDeletedTopicsPushNoClientOut(t *testing.T) {
+	table := newTable(Limits{10, 10})
+	writeOnce := func(topic uuid.UUID) {
+		meter := table.NewMeter("10.0.0.1")
+		meter.Count(shop(1), Event{Kind: Wrote, Topic: topic, Bytes: 1})
+		meter.Close()
+	}
+	writeOnce(orders)
+	for i := range byte(100) {
+		writeOnce(uuid.UUID{9, i})
+	}
+	if uses := reportAt(table, Query{Topic: "orders"}, time.Minute).Uses; len(uses) != 1 {
+		t.Errorf("the topic has the clients %+v, want its one producer", uses)
+	}
+}
