@@ -186,6 +186,7 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 // otherSyncs lists the syncs that the histories do not cover, each with the reason.
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic":    "no history formats a directory",
+	"CopyToFile Sync":                        "only the tools and the mirror copy files, and no history does",
 	"WriteCompactionHistory WriteFileAtomic": "only other replicas need it; the simulator of clusters covers it",
 	"WriteCompactedSource WriteFileAtomic":   "only a copy from another replica has the file; the simulator of clusters covers it",
 	"Log.saveAbortedCounts WriteFileAtomic":  "the file is only a hint",
@@ -229,7 +230,7 @@ var otherSyncs = map[string]string{
 
 // rareSeeds names later seeds for the syncs that none of the first thirty needs. Find one with -seeds.
 var rareSeeds = map[string][]uint64{
-	"Log.ReplaceSegments SyncDir": {129}, "RemoveCleanShutdown SyncDir": {50}, "Log.removeLast syncDir": {31}, "Manager.create SyncDir": {44},
+	"Log.ReplaceSegments SyncDir": {129}, "RemoveCleanShutdown SyncDir": {50}, "Log.removeLast syncDir": {31}, "Manager.create SyncDir": {50},
 }
 
 // breaks returns the failure that some seed produces without the sync.

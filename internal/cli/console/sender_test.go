@@ -285,7 +285,9 @@ func TestADeadPartitionIsAwaitedOnce(t *testing.T) {
 	expect := func(timeoutMs string, deadBytes, lost int, waits bool) {
 		t.Helper()
 		o.settings.Set("delivery.timeout.ms", timeoutMs)
-		o.send([]*kgo.Record{record("k", []byte("a"), nil), record("k", []byte("d"), make([]byte, deadBytes))})
+		last := record("k", []byte("d"), make([]byte, deadBytes))
+		originOf(last).readAt = time.Now().Add(-time.Hour) // it has waited behind other lines for the longest timeout
+		o.send([]*kgo.Record{record("k", []byte("a"), nil), last})
 		if o.lost != lost || o.timedOut.delivery != waits {
 			t.Fatalf("%d records are lost, want %d; waited in full: %t", o.lost, lost, o.timedOut.delivery)
 		}
