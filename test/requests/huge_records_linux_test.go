@@ -47,19 +47,23 @@ func TestToolsGoOnBesideHugeRecords(t *testing.T) {
 		is(t, "error of a large record", n.produce("large", i%2, hugeBatch(t, 30)).ErrorCode, 0)
 	}
 	store := " --store file://" + t.TempDir()
-	for _, c := range []struct{ command, want string }{
-		{"backup run --once" + store, "topics=2"},
-		{"backup verify" + store, "41 records"},
-		{"consumer-perf-test --topic large --num-records 24", `, 720\.0+, [\d.]+, 24, `},
+	for _, c := range []struct {
+		command, want string
+		exitCode      int
+	}{
+		{"backup run --once" + store, "topics=2", 0},
+		{"backup verify" + store, "41 records", 0},
+		{"consumer-perf-test --topic large --num-records 24", `, 720\.0+, [\d.]+, 24, `, 0},
 		{
 			"console-consumer --topic t --from-beginning --max-messages 16 --timeout-ms 30000 --formatter-property print.value=false",
 			`(?s)t-0: cannot read the batch at offset 0: more than 134217728 .*total of 16 messages`,
+			1, // it has skipped a batch
 		},
 	} {
 		cmd := exec.CommandContext(t.Context(), servertest.Binary(t), append(strings.Fields(c.command), "--bootstrap-server", n.Bootstrap)...)
 		cmd.Env = append(os.Environ(), "GOMEMLIMIT=256MiB")
 		out, err := cmd.CombinedOutput()
-		if err != nil || !regexp.MustCompile(c.want).Match(out) {
+		if cmd.ProcessState.ExitCode() != c.exitCode || !regexp.MustCompile(c.want).Match(out) {
 			t.Fatalf("%s: %v, want %q in:\n%.2000s", c.command, err, c.want, out)
 		}
 		peak := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10
