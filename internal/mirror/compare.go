@@ -39,6 +39,7 @@ type reading struct {
 	// highWatermarks and logEnds are the source's.
 	highWatermarks, logEnds map[source.Partition]int64
 	recreatedEnds           map[source.Partition]int64 // of the topics that have replaced copied ones
+	failedBack              map[string]bool            // the promoted topics that the source copies from here
 	clusters                cutover.Clusters
 	// deferred has, by topic, the settings that a planned promotion sets; see isDeferred.
 	deferred map[string]map[string]string
@@ -167,6 +168,7 @@ func (r *reading) readTopics() (err error) {
 	var settings map[string]source.Settings
 	if r.metadata != nil {
 		r.highWatermarks, r.logEnds, endErr = r.readEnds(r.atSource())
+		r.failedBack = r.m.s.failedBack(r.tk, r.link, r.metadata, r.atSource())
 		recreated := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return !t.isRecreated(r.metadata) })
 		// A partition without an end does not count as empty.
 		r.recreatedEnds, _ = r.link.offsets(r.tk, r.metadata, partitionsOf(recreated, r.metadata), source.Latest)
@@ -235,7 +237,7 @@ func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.
 		}
 		d.Source = append(d.Source, p)
 	}
-	if t.knowsItsEnd() {
+	if t.knowsItsEnd() && !r.failedBack[t.name] {
 		d.LeftBehind = max(t.offsetsLeftBehind(len(at.Leaders), r.highWatermarks), t.offsetsLeftBehind(len(at.Leaders), r.logEnds))
 	}
 	return d

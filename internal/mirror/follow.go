@@ -289,6 +289,8 @@ func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Part
 // watchPromoted finds the promoted topics of which the source has more records than were copied.
 func (m *mirror) watchPromoted(tk *task.Task, l *link, metadata *source.Metadata) {
 	watched := slices.DeleteFunc(m.topicsIn(mirrorledger.Promoted), func(t *topic) bool { return !t.knowsItsEnd() || t.checkIdentity(metadata) != nil })
+	failedBack := m.s.failedBack(tk, l, metadata, watched)
+	watched = slices.DeleteFunc(watched, func(t *topic) bool { return failedBack[t.name] })
 	ends, err := l.offsets(tk, metadata, partitionsOf(watched, metadata), source.Latest)
 	written := map[string]int64{}
 	for _, t := range watched {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/env/task"
+	"github.com/ottla-io/ottla/internal/metadata/mirrorledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
@@ -62,6 +63,28 @@ func readLineage(tk *task.Task, l *link, metadata *source.Metadata, topics []str
 		}
 	}
 	return found, nil
+}
+
+// failedBack returns the names of the promoted topics that the source now copies from this cluster. Their new offsets
+// at the source are no late writes. It names no topic if the source does not describe its mirrors.
+func (s *Service) failedBack(tk *task.Task, l *link, metadata *source.Metadata, topics []*topic) map[string]bool {
+	// A failback raises the source's leader epochs above those here, so other sources get no request.
+	candidates := slices.DeleteFunc(slices.Clone(topics), func(t *topic) bool {
+		return t.Phase != mirrorledger.Promoted || highestEpoch(metadata.Topics[t.name]) <= t.FirstEpoch
+	})
+	if len(metadata.Addresses()) == 0 {
+		return nil
+	}
+	found, _ := readLineage(tk, l, metadata, namesOf(candidates), false /* isNeeded */) // it fails only if isNeeded
+	names := map[string]bool{}
+	for _, t := range candidates {
+		at, isMirrored := found[t.name]
+		isCopy := isMirrored && !at.IsPromoted && at.mirror.ClusterID == s.ClusterID && at.SourceID == t.local.ID.String()
+		if isCopy && at.State != mirrorapi.Stopped { // a stopped copy may have records that were lost here
+			names[t.name] = true
+		}
+	}
+	return names
 }
 
 // checkLoop fails if the source is copying one of the topics from this cluster. Otherwise it returns the ids of

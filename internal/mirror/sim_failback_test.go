@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -150,6 +151,34 @@ func TestFailbackCopiesOnlyTheDifference(t *testing.T) {
 	r.Must(err)
 	r.awaitSame("t", "t2")
 	r.Expect(len(plan.Cuts) == 3 && len(r.setAside(r.Dst.Broker(1), "t", 0)) == 0, "the second plan is %+v", plan)
+}
+
+func TestRecordsThatFailBackAreNoLateWrites(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	hasLateWrites := func() bool {
+		return slices.ContainsFunc(r.plan(mirrorapi.Cutover{}).Findings, func(f mirrorapi.Finding) bool { return f.Kind == mirrorapi.KindRecords })
+	}
+	r.failOverAndDiverge(func() { r.Produce(r.Src, "t", "lost=1") })
+	r.reverse()
+	r.Await(func() error { return r.hasCondition(condition.MirrorSourceWritten) })
+	r.Expect(hasLateWrites(), "the plan misses the write before the failback")
+
+	r.reverse()
+	_, err := r.failBack("t", false)
+	r.Must(err)
+	r.awaitSame("t")
+	r.reverse()
+	r.Expect(!hasLateWrites(), "the plan takes the returning records for late writes")
+	r.RunFor(time.Minute)
+	r.Expect(r.hasCondition(condition.MirrorSourceWritten) != nil, "the condition outlasts the failback")
+
+	// The old source takes writes again.
+	r.reverse()
+	r.promote(mirrorapi.Promotion{})
+	r.Produce(r.Dst, "t", "late=1")
+	r.reverse()
+	r.Await(func() error { return r.hasCondition(condition.MirrorSourceWritten) })
+	r.Expect(hasLateWrites(), "the plan misses the write after the second promotion")
 }
 
 // endOfEpoch returns what a consumer of t-0 in the destination is told about its epoch.
