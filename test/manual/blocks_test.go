@@ -66,8 +66,10 @@ func (c *codeBlocks) block(heading string, index int) string {
 	return c.find(heading, index).Text
 }
 
-// leftOut matches the lines that the pages do not show: the notice of the variable, and reports of progress.
-var leftOut = regexp.MustCompile(`(?m)^(Using .* from OTTLA_COMMAND_CONFIG|Waiting|Warning: trying group).*\n`)
+// leftOut matches the lines that the pages do not show: the notice of the variable, reports of progress, and
+// what safe-to-stop --wait has waited for.
+var leftOut = regexp.MustCompile(`(?m)^(Using .* from OTTLA_COMMAND_CONFIG|Waiting|Warning: trying group|` +
+	`(Node \d+ is not safe to stop|The check failed):(?s:.*?)\nWaiting).*\n`)
 
 // shows reports whether the page shows this output for a block, or none.
 func (c *codeBlocks) shows(heading string, index int, output string, varying ...string) bool {
@@ -94,5 +96,18 @@ func (c *codeBlocks) requireUsed(pages []string, except ...string) {
 				c.tb.Errorf("code block %d under %q in %s was not run", id.index, id.heading, b.page)
 			}
 		}
+	}
+}
+
+func TestWhatSafeToStopHasWaitedForIsLeftOut(t *testing.T) {
+	t.Parallel()
+	const (
+		blocked = "Node 2 is not safe to stop:\n  a replica is behind\n"
+		safe    = "Node 2 is safe to stop.\n"
+	)
+	c := readManual(t)
+	c.compare("Restart a node", 0, "The check failed: timeout\nWaiting.\n"+blocked+"Waiting.\n"+safe)
+	if c.shows("Restart a node", 0, blocked+safe) {
+		t.Error("a verdict was left out that no wait has followed")
 	}
 }
