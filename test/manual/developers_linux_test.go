@@ -2,6 +2,7 @@ package manual
 
 import (
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -15,6 +16,8 @@ func TestFirstSteps(t *testing.T) {
 		script += n.block(heading, 0) + "echo ===\n"
 	}
 	outputs := strings.Split(n.admin(script), "===\n")
+	// A terminal always reports the killed job. A script does so only if it begins to wait before the process has gone.
+	outputs[2] = "Killed\n" + regexp.MustCompile(".*Killed.*").ReplaceAllString(outputs[2], "")
 	for i, heading := range headings {
 		n.compare(heading, 0, outputs[i], dates, ".*Killed.*")
 	}
