@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	quantity "github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
@@ -155,14 +156,7 @@ func byteSize(n int64) string {
 	if n < 0 {
 		return unknown
 	}
-	if n < 1000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, unit := float64(n)/1000, 0
-	for ; v >= 1000; unit++ {
-		v /= 1000
-	}
-	return fmt.Sprintf("%.1f %cB", v, "kMGTPE"[unit])
+	return quantity.Bytes(n)
 }
 
 func byteRate(n int64) string {
