@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +86,9 @@ func folder(t *testing.T, c *servertest.Cluster, topic string) map[string][]byte
 	}
 	delete(files, "partition.metadata")
 	delete(files, "ottla-aborted-counts") // Kafka has no such file
+	maps.DeleteFunc(files, func(name string, content []byte) bool { // nor this mark
+		return strings.HasPrefix(name, "ottla-prefix-") && len(content) == 0
+	})
 	return files
 }
 
