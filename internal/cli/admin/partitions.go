@@ -217,7 +217,7 @@ func CheckNamesExist(alternatives, topics []string) error {
 	if len(absent) == 0 {
 		return nil
 	}
-	return fmt.Errorf("topic %s does not exist, or the user may not describe it", strings.Join(absent, ", "))
+	return fmt.Errorf("topic %s does not exist, or no ACL lets this user describe it", strings.Join(absent, ", "))
 }
 
 // TopicPattern compiles the value of --topic, which must match a topic's whole name. An alternative that is a
