@@ -86,7 +86,8 @@ func folder(t *testing.T, c *servertest.Cluster, topic string) map[string][]byte
 	}
 	delete(files, "partition.metadata")
 	delete(files, "ottla-aborted-counts") // Kafka has no such file
-	maps.DeleteFunc(files, func(name string, content []byte) bool { // nor this mark
+	// Nor has it the marks of a log's prefix.
+	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		return strings.HasPrefix(name, "ottla-prefix-") && len(content) == 0
 	})
 	return files
