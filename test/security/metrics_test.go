@@ -7,10 +7,13 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -55,6 +58,25 @@ func (m metrics) await(series string, want float64) {
 	})
 }
 
+// startWaitingFetch sends one Fetch for both partitions of an empty topic, which waits until the test ends.
+// A consumer would not do: its first Fetch can have only the partition whose offset it has learnt first.
+func startWaitingFetch(t *testing.T, client *kgo.Client, topic string) {
+	details, err := kadm.NewClient(client).ListTopics(bounded(t), topic)
+	check(t, err)
+	first, second := kmsg.NewFetchRequestTopicPartition(), kmsg.NewFetchRequestTopicPartition()
+	second.Partition = 1
+	fetch := kmsg.NewPtrFetchRequest()
+	fetch.MinBytes, fetch.MaxWaitMillis = 1, int32(time.Hour.Milliseconds())
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: details[topic].ID, Partitions: []kmsg.FetchRequestTopicPartition{first, second}}}
+	var waiting sync.WaitGroup
+	t.Cleanup(waiting.Wait)
+	waiting.Go(func() {
+		if response, err := fetch.RequestWith(t.Context(), client.Broker(1)); t.Context().Err() == nil {
+			t.Errorf("the Fetch has not waited: %+v, %v", response, err)
+		}
+	})
+}
+
 func TestFailuresAndWaitsAreCounted(t *testing.T) {
 	t.Parallel()
 	m := newMetrics(t)
@@ -67,7 +89,7 @@ func TestFailuresAndWaitsAreCounted(t *testing.T) {
 		}
 	}
 	m.await(`kafka_network_requestmetrics_errors_total{request="Produce",error="MESSAGE_TOO_LARGE"}`, 3)
-	connect(t, n.addr, kgo.ConsumeTopics("small"), kgo.FetchMaxWait(time.Minute))
+	startWaitingFetch(t, connect(t, n.addr), "small")
 	m.await(`kafka_server_delayedoperationpurgatory_numdelayedoperations{delayedOperation="Fetch"}`, 1)
 	m.await(`kafka_server_delayedoperationpurgatory_purgatorysize{delayedOperation="Fetch"}`, 2)
 	m.await(`kafka_server_delayedoperationpurgatory_numdelayedoperations{delayedOperation="Produce"}`, 0)
