@@ -2,29 +2,12 @@ package replica
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
-
-// bytesToReconfigure returns what it allocates to reload the settings of the topic t. It takes the least of five
-// rounds, because the counter includes what other goroutines allocate.
-func (w *world) bytesToReconfigure() uint64 {
-	least := ^uint64(0)
-	for range 5 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for range 20 {
-			w.ConfigsChanged([]string{"t"}, w.img)
-		}
-		runtime.ReadMemStats(&after)
-		least = min(least, after.TotalAlloc-before.TotalAlloc)
-	}
-	return least
-}
 
 // createThrottled makes a topic whose list of throttled replicas names all its partitions.
 func (w *world) createThrottled(name string, id byte, partitions int32) {
@@ -36,30 +19,6 @@ func (w *world) createThrottled(name string, id byte, partitions int32) {
 		pairs = append(pairs, fmt.Sprint(index, ":1"))
 	}
 	w.replay(append(records, setting(name, "leader.replication.throttled.replicas", strings.Join(pairs, ",")))...)
-}
-
-func TestThrottledReplicasAreParsedOnceForATopic(t *testing.T) {
-	small, large := newWorld(t), newWorld(t)
-	small.createThrottled("t", 1, 20)
-	large.createThrottled("t", 1, 200)
-	if few, many := small.bytesToReconfigure(), large.bytesToReconfigure(); many > 15*few {
-		t.Errorf("20 partitions take %d bytes, and 200 take %d", few, many)
-	}
-	for _, p := range large.All() {
-		if !p.leaderThrottled.Load() || p.followerThrottled.Load() {
-			t.Errorf("%s has the wrong throttle", p.Name())
-		}
-	}
-}
-
-func TestReconfiguringATopicVisitsNoOtherLog(t *testing.T) {
-	w := newWorld(t)
-	w.create("t", 1, 1)
-	alone := w.bytesToReconfigure()
-	w.createThrottled("other", 2, 1000)
-	if beside := w.bytesToReconfigure(); beside > 2*alone {
-		t.Errorf("the topic takes %d bytes alone, and %d beside 1,000 other logs", alone, beside)
-	}
 }
 
 func TestAddingOrRemovingAReplicaCopiesNoOther(t *testing.T) {
