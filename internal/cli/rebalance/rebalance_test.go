@@ -41,6 +41,11 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 	text, err := os.ReadFile(file)
 	must(t, err)
 	must(t, json.Unmarshal(text, &written))
+	info, err := os.Stat(file)
+	must(t, err)
+	if info.Mode().Perm()&0o007 != 0 {
+		t.Errorf("other accounts may read the plan: %v", info.Mode())
+	}
 
 	f.run("--execute --batch-size 4", 0, "Broker 1 keeps its own throttle", "Broker 2 keeps its own throttle",
 		"Done: changed")

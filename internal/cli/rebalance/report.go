@@ -279,7 +279,7 @@ func (r *run) writeJSON(s *survey, moves []balance.Move) error {
 		file.Partitions = append(file.Partitions, e)
 	}
 	text, _ := json.Marshal(file) // strings and numbers
-	if err := os.WriteFile(r.jsonFile, append(text, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(r.jsonFile, append(text, '\n'), 0o640); err != nil {
 		return fmt.Errorf("write the plan: %w", err)
 	}
 	r.say("Wrote %s to %s.", plural.Count(len(file.Partitions), "partition"), printable(r.jsonFile))
