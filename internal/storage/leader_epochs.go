@@ -61,6 +61,8 @@ func (l *Log) adoptEpochs(b []byte, source []checkpoint.EpochStart) error {
 // runs without the log's lock so that appends can continue. A replica fetcher whose append had to
 // wait would stall all its other partitions too.
 func (l *Log) FlushEpochs() error {
+	l.epochFlushMu.Lock()
+	defer l.epochFlushMu.Unlock()
 	l.mu.Lock()
 	if l.health.closed || l.health.failure != nil {
 		defer l.mu.Unlock()
