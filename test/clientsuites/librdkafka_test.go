@@ -32,7 +32,12 @@ func librdkafka(protocol string) func(*bed) runner {
 			"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")...)
 		b.env = append(b.env, "BROKERS="+plainBootstrap, "TEST_CONSUMER_GROUP_PROTOCOL="+protocol,
 			"LD_LIBRARY_PATH="+b.sources+"/src:"+b.sources+"/src-cpp")
-		return func(pattern string) results { return b.runLibrdkafka(b.librdkafkaFiles(protocol, pattern)) }
+		return func(pattern string) results {
+			together, alone := b.librdkafkaFiles(protocol, pattern)
+			all := b.runLibrdkafka(together)
+			maps.Copy(all, b.runLibrdkafka(alone))
+			return all
+		}
 	}
 }
 
@@ -66,18 +71,21 @@ func (b *bed) runLibrdkafka(files []string) results {
 
 // librdkafkaFiles returns the tests' files, with the long ones first. It leaves out those for librdkafka's own
 // mock of a broker. Share groups have their own protocol, so their files run only with the classic one.
-func (b *bed) librdkafkaFiles(protocol, pattern string) (files []string) {
+// 0081 must run alone: for a moment it makes broker 1 compact every topic, which then refuses records without a key.
+func (b *bed) librdkafkaFiles(protocol, pattern string) (together, alone []string) {
 	paths, err := filepath.Glob(filepath.Join(b.sources, "tests", "0*-*.c*"))
 	b.must(err)
 	for _, path := range slices.Backward(paths) {
 		switch file := strings.ReplaceAll(filepath.Base(path), "-", "_"); { // like the name of its first test
 		case !regexp.MustCompile(pattern).MatchString(file), strings.Contains(file, "_mock"):
 		case protocol != "classic" && strings.Contains(file, "share_"):
-		case slices.Contains([]string{"0077", "0081", "0098", "0113", "0142"}, file[:4]):
-			files = slices.Insert(files, 0, file)
+		case file[:4] == "0081":
+			alone = append(alone, file)
+		case slices.Contains([]string{"0077", "0098", "0113", "0142"}, file[:4]):
+			together = slices.Insert(together, 0, file)
 		default:
-			files = append(files, file)
+			together = append(together, file)
 		}
 	}
-	return files
+	return together, alone
 }
