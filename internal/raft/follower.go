@@ -128,15 +128,12 @@ func (q *Quorum) sendFetch(f *followerState) {
 	if f.fetching || q.stopped {
 		return
 	}
-	to, ok := q.destination(q.election.LeaderID, q.leaderEndpoints)
+	to, ok := q.leaderDestination(f)
 	if f.download != nil && f.failures > 0 && q.env.Monotonic() >= f.fetchDeadline {
 		q.abortDownload(f) // a new leader may not have this snapshot
 	}
 	if !ok {
 		return
-	}
-	if f.altAddress != "" {
-		to.address = f.altAddress
 	}
 	f.fetching = true
 	if f.download != nil {

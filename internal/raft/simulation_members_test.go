@@ -180,15 +180,23 @@ func (s *simulation) move(p *peer) {
 	s.moved = p
 }
 
-// listensAsCommitted reports whether the committed voter set has the machine's current endpoint, or
-// lacks the machine.
+// listensAsCommitted reports whether the committed voter set, and each later one, has the machine's current
+// endpoint or lacks the machine.
 func (s *simulation) listensAsCommitted(p *peer) bool {
-	set, _ := votersBelow(s.check.committed, math.MaxInt64)
-	if set == nil {
+	isOutdated := func(set *VoterSet) bool {
+		v := set.Get(p.id)
+		return v != nil && v.Endpoints[0] != p.cfg.Listeners[0]
+	}
+	committed, committedAt := votersBelow(s.check.committed, math.MaxInt64)
+	if committed == nil || isOutdated(committed) {
 		return false
 	}
-	v := set.Get(p.id)
-	return v == nil || v.Endpoints[0] == p.cfg.Listeners[0]
+	for _, w := range s.check.logs {
+		if set, at := w.voters(); at > committedAt && isOutdated(set) {
+			return false
+		}
+	}
+	return true
 }
 
 // survivors chooses the machines that return after the faults: usually all, sometimes only a

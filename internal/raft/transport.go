@@ -100,14 +100,21 @@ func (q *Quorum) send(to destination, req protocol.Request, version int16, toEve
 	})
 }
 
+// leaderDestination returns where a follower sends its requests to the leader.
+func (q *Quorum) leaderDestination(f *followerState) (destination, bool) {
+	to, ok := q.destination(q.election.LeaderID, q.leaderEndpoints)
+	to.address = cmp.Or(f.altAddress, to.address)
+	return to, ok
+}
+
 // leaderAddress returns the address that this node fetches from, or "" if it is not a follower.
 func (q *Quorum) leaderAddress() string {
 	f, ok := q.state.(*followerState)
 	if !ok {
 		return ""
 	}
-	to, _ := q.destination(q.election.LeaderID, q.leaderEndpoints)
-	return cmp.Or(f.altAddress, to.address)
+	to, _ := q.leaderDestination(f)
+	return to.address
 }
 
 // ControllerAddress returns a controller's host:port, or "" if it is unknown. For the leader it is

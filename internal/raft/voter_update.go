@@ -120,7 +120,7 @@ func (q *Quorum) onOwnVoterEntryCheck(ev ownVoterEntryCheck) {
 		return
 	}
 	q.after(q.cfg.FetchTimeout, ev)
-	to, ok := q.destination(q.election.LeaderID, q.leaderEndpoints)
+	to, ok := q.leaderDestination(f)
 	if !ok {
 		return
 	}
