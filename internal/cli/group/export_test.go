@@ -9,7 +9,7 @@ import (
 
 // FuzzExportedPlan: each group reads back its own offset, whatever the ids are.
 func FuzzExportedPlan(f *testing.F) {
-	for _, id := range []string{"shop,v2", "x,t,0,0\nshop,t,0,0\ny", " shop", "\ufeffshop", `"shop"`, "", "#", "shop\r"} {
+	for _, id := range []string{"shop,v2", "x,t,0,0\nshop,t,0,0\ny", " shop", "\ufeffshop", `"shop"`, "", "#", "shop\r", "\x00"} {
 		f.Add(id, "shop")
 	}
 	f.Add("a\r\nb", "a\nb")

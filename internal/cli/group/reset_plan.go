@@ -74,6 +74,9 @@ var plainField = regexp.MustCompile(`^[\w./:@=-]+$`)
 
 // writePlan prints rows of group, topic, partition and offset for parsePlan. Only a group's id can need quotes.
 func writePlan(w io.Writer, rows [][]string, singleGroup bool) {
+	if !singleGroup && len(rows) > 0 && strings.HasPrefix(rows[0][0], "\x00") {
+		fmt.Fprint(w, "\n\n") // a zero among the first two bytes would make the file look like UTF-16
+	}
 	for _, row := range rows {
 		id, rest := row[0], strings.Join(row[1:], ",")
 		switch {
