@@ -70,6 +70,7 @@ func (r *reader) ask(bytes int64, interval time.Duration) (waited time.Duration)
 func expectIdle(t *testing.T, g *Gate) {
 	t.Helper()
 	time.Sleep(time.Second) // for the last sweep
+	synctest.Wait()
 	if q := &g.memory.turns; q.held != 0 || len(q.waiting) > 0 {
 		t.Errorf("%d bytes are held, and %d requests wait", q.held, len(q.waiting))
 	}
