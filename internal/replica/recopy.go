@@ -33,6 +33,8 @@ type recopy struct {
 	sourceWasDamaged atomic.Bool
 	// isWhole is set once the copy is finished, and is being compared with the old log. Guarded by mu.
 	isWhole bool
+	// stoodInElection is set once the copy, being ahead of the old log, has outlasted its source. Guarded by mu.
+	stoodInElection bool
 }
 
 // startOverPause is the time that must pass between two starts of a copy in one leader epoch. It doubles with each,
@@ -153,12 +155,14 @@ func (p *Partition) interruptRecopy(s State) {
 		p.keepOldLog("its unfinished copy has later records and serves the partition, but may lack values that this log has")
 	case copyIsAhead && !followsAnother:
 		// The copy stands in the election, and the next leader epoch decides.
+		r.stoodInElection = true
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy is unfinished, and the partition has no leader")
 	default:
 		// If its source may be gone, the copy may be the only one that has the records of a damaged range.
-		// The state at a start can be older than the source's death.
+		// The state at a start can be older than the source's death. A copy that has lost an election has records
+		// that the old log lacks, and the winner may have lost them while it was down.
 		sourceMayBeGone := r.leaderEpoch == noLeaderEpoch || !followsAnother || p.hasLostReplica(s)
-		p.restoreOldLog(r, sourceMayBeGone && r.mayBeDamagedBelow(end))
+		p.restoreOldLog(r, r.stoodInElection || sourceMayBeGone && r.mayBeDamagedBelow(end))
 	}
 }
 

@@ -153,6 +153,32 @@ func TestARestartKeepsACopyThatMayCoverDamage(t *testing.T) {
 	expectStray(large, follower, 35<<20)
 }
 
+// The leader restarts while the copy is ahead of the old log. It may return without records that only the copy has.
+func TestACopyThatLosesAnElectionStays(t *testing.T) {
+	r := newPairRun(t)
+	oldEnd := r.logOf(r.follower).EndOffset()
+	r.missDeletion(r.follower)
+	r.do(func(a *Actor) {
+		for i := range pairKeys {
+			r.put(a, fmt.Sprint("late", i), "value", false)
+			r.put(a, "traffic", fmt.Sprint(i), false)
+		}
+	})
+	r.traffic(2 * time.Second)
+	r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{BytesPerSecond: 2000})
+	r.Restart(r.follower)
+	r.await("a copy that is ahead", func() bool {
+		return r.follower.Running && len(r.strays(r.follower)) > 0 && r.logOf(r.follower).EndOffset() > oldEnd+pairKeys
+	})
+	r.whileDown(r.leader, func() {})
+	r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{})
+	r.awaitLeader(r.leader)
+	r.awaitInSync()
+	r.must(r.compareTables())
+	r.raised(condition.RecopyingReplica)
+	r.expect(len(r.strays(r.follower)) == 1, "the stray logs are %v", r.strays(r.follower))
+}
+
 // The old log returns when the follower restarts. Its leader, which saw the copy begin, must not take
 // that log for the copy.
 func TestRestoredLogIsCopiedAgain(t *testing.T) {
