@@ -159,10 +159,9 @@ func (p *Partition) interruptRecopy(s State) {
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy is unfinished, and the partition has no leader")
 	default:
 		// If its source may be gone, the copy may be the only one that has the records of a damaged range.
-		// The state at a start can be older than the source's death. A copy that has lost an election has records
-		// that the old log lacks, and the winner may have lost them while it was down.
-		sourceMayBeGone := r.leaderEpoch == noLeaderEpoch || !followsAnother || p.hasLostReplica(s)
-		p.restoreOldLog(r, r.stoodInElection || sourceMayBeGone && r.mayBeDamagedBelow(end))
+		// The state at a start can be older than the source's death.
+		sourceMayBeGone := r.leaderEpoch == noLeaderEpoch || !followsAnother || r.stoodInElection || p.hasLostReplica(s)
+		p.restoreOldLog(r, sourceMayBeGone && r.mayBeDamagedBelow(end))
 	}
 }
 

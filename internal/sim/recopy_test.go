@@ -153,30 +153,44 @@ func TestARestartKeepsACopyThatMayCoverDamage(t *testing.T) {
 	expectStray(large, follower, 35<<20)
 }
 
-// The leader restarts while the copy is ahead of the old log. It may return without records that only the copy has.
-func TestACopyThatLosesAnElectionStays(t *testing.T) {
-	r := newPairRun(t)
-	oldEnd := r.logOf(r.follower).EndOffset()
-	r.missDeletion(r.follower)
-	r.do(func(a *Actor) {
-		for i := range pairKeys {
-			r.put(a, fmt.Sprint("late", i), "value", false)
-			r.put(a, "traffic", fmt.Sprint(i), false)
-		}
-	})
-	r.traffic(2 * time.Second)
-	r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{BytesPerSecond: 2000})
-	r.Restart(r.follower)
-	r.await("a copy that is ahead", func() bool {
-		return r.follower.Running && len(r.strays(r.follower)) > 0 && r.logOf(r.follower).EndOffset() > oldEnd+pairKeys
-	})
-	r.whileDown(r.leader, func() {})
-	r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{})
-	r.awaitLeader(r.leader)
-	r.awaitInSync()
-	r.must(r.compareTables())
-	r.raised(condition.RecopyingReplica)
-	r.expect(len(r.strays(r.follower)) == 1, "the stray logs are %v", r.strays(r.follower))
+// The leader restarts while the copy is ahead of the old log. It may return without the records of the old
+// log's damaged range, so the copy stays only if there is one.
+func TestACopyThatLosesAnElectionStaysBesideDamage(t *testing.T) {
+	for name, c := range map[string]struct {
+		isDamaged bool
+		strays    int // the copy, and the old log, which cannot be compared with the next copy
+	}{"intact": {false, 0}, "damaged": {true, 2}} {
+		t.Run(name, func(t *testing.T) {
+			r := newPairRun(t)
+			oldEnd, path := r.logOf(r.follower).EndOffset(), r.segmentFile(r.follower, 1)+".log"
+			r.missDeletion(r.follower)
+			r.do(func(a *Actor) {
+				for i := range pairKeys {
+					r.put(a, fmt.Sprint("late", i), "value", false)
+					r.put(a, "traffic", fmt.Sprint(i), false)
+				}
+			})
+			r.traffic(2 * time.Second)
+			r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{BytesPerSecond: 2000})
+			r.follower.Machine = r.follower.Machine.Restart()
+			if c.isDamaged {
+				r.editFile(r.follower, path, flipBit(1, 68, 1))
+			}
+			r.Start(r.follower)
+			r.await("a copy that is ahead", func() bool {
+				return r.follower.Running && len(r.strays(r.follower)) > 0 && r.logOf(r.follower).EndOffset() > oldEnd+pairKeys
+			})
+			r.whileDown(r.leader, func() {})
+			r.SetShape(r.leader.Name, r.follower.Name, envsim.Shape{})
+			r.awaitLeader(r.leader)
+			shown, _ := r.follower.Node.Conditions().Count(condition.StrayLog)
+			r.expect((shown > 0) == c.isDamaged, "the conditions are %v", r.follower.Node.Conditions().All())
+			r.awaitInSync()
+			r.must(r.compareTables())
+			r.raised(condition.RecopyingReplica)
+			r.expect(len(r.strays(r.follower)) == c.strays, "the stray logs are %v", r.strays(r.follower))
+		})
+	}
 }
 
 // The old log returns when the follower restarts. Its leader, which saw the copy begin, must not take
@@ -278,6 +292,8 @@ func TestDamageHidesATombstone(t *testing.T) {
 	if got := r.keysIn(r.follower); got != pairKeys-1 || len(r.strays(r.follower)) != 1 {
 		t.Errorf("the follower has %d of %d keys, and the stray logs %v", got, pairKeys-1, r.strays(r.follower))
 	}
+	shown, _ := r.follower.Node.Conditions().Count(condition.StrayLog)
+	r.expect(shown == 1, "the conditions are %v", r.follower.Node.Conditions().All())
 }
 
 // The space that a copy needs is the size of the leader's log, not that of the old one.

@@ -52,7 +52,8 @@ type ManagerOptions struct {
 	Space       *space.Monitor
 	CheckStarts bool // ottla.deletion.guard.enable
 	Conditions  *condition.Set
-	// OnStray, which may be nil, is called when the segments that were set aside in a deleted log have become a stray log.
+	// OnStray, which may be nil, is called in a job when a log or segments that were set aside, or an unfinished
+	// copy, have become a stray log.
 	OnStray func()
 	// SettingsCurrent, which may be nil, reports whether the logs have the settings that the cluster
 	// has committed. It is called from any goroutine, and must not block.

@@ -121,7 +121,7 @@ func (m *Manager) retire(e *entry, suffix, reason string) error {
 		return err
 	}
 	if suffix == layout.StrayDirSuffix {
-		m.events.log(strayRenamed, tp, reason, "dir", path)
+		m.reportStray(tp, path, reason)
 		return nil
 	}
 	m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
@@ -147,7 +147,14 @@ func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, r
 // KeepSetAside turns the log that StartOver has set aside into a stray log, which goes only with its topic.
 func (m *Manager) KeepSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
 	if path := m.releaseSetAside(tp, topicID, layout.StrayDirSuffix); path != "" {
-		m.events.log(strayRenamed, tp, reason, "dir", path)
+		m.reportStray(tp, path, reason)
+	}
+}
+
+func (m *Manager) reportStray(tp storage.TopicPartition, path, reason string) {
+	m.events.log(strayRenamed, tp, reason, "dir", path)
+	if m.opts.OnStray != nil {
+		m.env.Go("find stray logs", m.opts.OnStray)
 	}
 }
 
