@@ -118,10 +118,19 @@ func TestTheToolsTakeEachSpellingOfATime(t *testing.T) {
 		"get-offsets --topic t --time 30m":                 `^t:0:3\n$`,
 		reset + "--by-duration 2h":                         `g +t +0 +2\b`,
 		reset + "--to-datetime 2020-01-02":                 `g +t +0 +1\b`,
+		reset + "--to-datetime 1577923200000":              `g +t +0 +1\b`,
+		"get-offsets --topic t --time 1000":                `^t:0:0\n$`,
 		"health --wait PT1M --timeout 1d":                  `Healthy`,
 	} {
 		expectResult(t, "ottla "+line+at, 0, want)
 	}
 	expectResult(t, "ottla "+read+"--since 1h --until 2h"+at, 1, `not after --since`)
-	expectResult(t, "ottla "+read+"--since 1577923200"+at, 1, `in milliseconds`)
+	for _, number := range []string{"0", "20200102", "2020010212", "1577923200", "202001021255", "200102125500", "20200102125500", "1577923200000000"} {
+		expectResult(t, "ottla "+read+"--exit-at-end --since "+number+at, 1, `in milliseconds`)
+		expectResult(t, "ottla "+read+"--until "+number+at, 1, `in milliseconds`)
+		expectResult(t, "ottla "+reset+"--to-datetime "+number+at, 1, `is invalid`)
+	}
+	for _, date := range []string{"20200102", "202001021255", "20200102125500"} {
+		expectResult(t, "ottla get-offsets --topic t --time "+date+at, 1, `is invalid`)
+	}
 }

@@ -24,8 +24,8 @@ var (
 
 	errDuration = errors.New("use a duration such as 30d, 15m or PT15M; the units are ms, s, m (minutes), h, d, w, mo and y")
 
-	// unixMillis has too many digits to be taken for seconds, and too few for microseconds.
-	unixMillis = regexp.MustCompile(`^\d{12,13}$`)
+	// unixMillis is a time since 2001. Seconds have 10 digits, microseconds 16, and a date such as 202701081255 has 8, 10, 12 or 14.
+	unixMillis = regexp.MustCompile(`^[1-9]\d{12}$`)
 )
 
 // ParseDuration is time.ParseDuration with longer units in front, and without a sign. It also takes ISO 8601, as in PT15M.
@@ -50,7 +50,7 @@ func ParseDuration(text string) (total time.Duration, _ error) {
 }
 
 // ParseTime takes the common spellings of a date and a time with a zone. Without one, a time is ambiguous.
-// A date alone is its start in UTC, and a number is Unix time in milliseconds.
+// A date alone is its start in UTC, and a number of 13 digits is Unix time in milliseconds.
 func ParseTime(text string) (time.Time, bool) {
 	text = strings.ToUpper(strings.TrimSpace(text))
 	if unixMillis.MatchString(text) {
@@ -77,11 +77,12 @@ func ParseTime(text string) (time.Time, bool) {
 func Moment(cmd *cobra.Command, flag string, now time.Time) (time.Time, error) {
 	text := Text(cmd, flag)
 	at, isTime := ParseTime(text)
-	if age, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+	isAmbiguous := strings.TrimSpace(text) == "0" // now as a duration, but 1970 as a time
+	if age, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil && !isAmbiguous {
 		at = now.Add(-age)
 	} else if !isTime {
 		return at, Usagef("--%s: value '%s' is invalid; use a duration ago such as 15m or 2d, a time with its zone such as 2027-01-31T14:00Z, "+
-			"a date in UTC, or Unix time in milliseconds", flag, text)
+			"a date in UTC, or Unix time in milliseconds, with 13 digits", flag, text)
 	}
 	return time.UnixMilli(max(at.UnixMilli(), 0)), nil
 }

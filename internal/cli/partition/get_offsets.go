@@ -189,13 +189,17 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 	return patterns, nil
 }
 
+// compactDate is a date of this century without separators, up to its day, minute or second. As milliseconds, which
+// Kafka's tool takes it for, 202701081255 is a time in 1976.
+var compactDate = regexp.MustCompile(`^20\d\d(0[1-9]|1[0-2])[0-3]\d([0-2]\d[0-5]\d([0-5]\d)?)?$`)
+
 // offsetTime returns --time in the terms of ListOffsets.
 func offsetTime(cmd *cobra.Command) (int64, error) {
 	text := command.Text(cmd, "time")
 	if when, isNamed := admin.OffsetTimes[text]; isNamed {
 		return when, nil
 	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
+	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && !compactDate.MatchString(text) {
 		return ms, nil
 	}
 	at, err := command.Moment(cmd, "time", time.Now())
