@@ -2,13 +2,16 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
@@ -56,6 +59,40 @@ func TestJSONLinesLeaveOutAbortedRecords(t *testing.T) {
 	read := "ottla console-consumer --topic t --json --from-beginning --exit-at-end -b " + c.BootstrapServers()
 	expectResult(t, read, 0, "total of 0 messages")
 	expectResult(t, read+" --isolation-level read_uncommitted", 0, "total of 1 messages")
+}
+
+func TestJSONLinesWaitForAnOpenTransaction(t *testing.T) {
+	for end, wantAll := range map[kgo.TransactionEndTry]int{kgo.TryCommit: 3, kgo.TryAbort: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := ottlatest.Start(t, ottlatest.InMemory(), ottlatest.Topic("t", 1))
+			read := func(flags string, wantCode int, pattern string) {
+				var out timedOutput
+				args := strings.Fields("ottla console-consumer --topic t --json -b " + c.BootstrapServers() + " " + flags)
+				code := run(admin.WithDialer(t.Context(), c.DialContext), args, nil, io.Discard, &out)
+				if code != wantCode || !regexp.MustCompile("(?s)"+pattern).Match(out.text) {
+					t.Errorf("%s: want exit code %d and %s, got %d and:\n%s", flags, wantCode, pattern, code, out.text)
+				}
+			}
+			client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.DialContext), kgo.TransactionalID("x"), kgo.TransactionTimeout(15*time.Minute))
+			needs(t, err)
+			defer client.Close()
+			c.Produce("t", ottlatest.Record{Timestamp: time.Now().Add(-3 * time.Hour)})
+			needs(t, client.BeginTransaction())
+			needs(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+			c.Produce("t", ottlatest.Record{})
+
+			const held = "Waiting for an open transaction.*t-0.*has held back the records from offset"
+			for _, flags := range []string{"--from-beginning --exit-at-end", "--until 30m", "--since 30m --exit-at-end", "--tail 1 --exit-at-end", "--group g --exit-at-end"} {
+				read(flags, 1, held)
+			}
+			read("--until 2h", 0, "^Processed a total of 1 ")
+			read("--until 0s --isolation-level read_committed", 0, "^Processed a total of 1 ")
+			read("--until 0s --command-property isolation.level=read_committed", 0, "^Processed a total of 1 ")
+
+			time.AfterFunc(30*time.Second, func() { _ = client.EndTransaction(t.Context(), end) }) // the read fails without it
+			read("--from-beginning --exit-at-end", 0, fmt.Sprintf("Processed a total of %d ", wantAll))
+		})
+	}
 }
 
 func TestARecordGoesToThePartitionThatIsNamed(t *testing.T) {

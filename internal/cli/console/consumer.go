@@ -49,7 +49,8 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	f.String("since", "", "start at this `time`, such as 2027-01-31T14:00Z, or this long ago, such as 15m; not with a group")
 	f.String("until", "", "stop at the first record since this `time` or this long ago, and otherwise as --exit-at-end does; starts at the oldest record by default")
 	f.Bool("json", false, "print each record as a line of JSON, with its position, time, key, value and headers")
-	f.Bool("exit-at-end", false, "stop where the partitions ended at the start, or at an open transaction with read_committed")
+	f.Bool("exit-at-end", false, "stop where the partitions ended at the start. With --json, wait for the transactions that are open then; "+
+		"with --isolation-level read_committed, stop before them")
 	f.String("group", "", "the consumer `group`, whose members share the partitions and commit their offsets")
 	f.String("max-messages", "", "stop after this `number` of records")
 	f.String("timeout-ms", "", "stop after this many `milliseconds` without a record")

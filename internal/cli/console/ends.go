@@ -22,6 +22,7 @@ const (
 	// A consumer that gets no record looks for what is left after minIdle, and then less and less often.
 	minIdle, maxIdle = 300 * time.Millisecond, 5 * time.Second
 	probeBytes       = 256 << 10
+	tellWaitAfter    = 3 * time.Second
 )
 
 // ends tracks a consumer with --exit-at-end on its way to the offsets at which the partitions ended when it started.
@@ -29,8 +30,10 @@ type ends struct {
 	client       *admin.Client
 	decompressor kgo.Decompressor
 	group        string
-	isolation    int8
-	topicIDs     map[string][16]byte
+	isolation    int8 // of the consumer's fetches
+	// limitIsolation is that of the limits. If it is lower, the consumer waits for the transactions that are open at its start.
+	limitIsolation int8
+	topicIDs       map[string][16]byte
 
 	limits map[storage.TopicPartition]int64
 	next   map[storage.TopicPartition]int64 // of the partitions that have not reached their limit
@@ -41,7 +44,8 @@ type ends struct {
 	// stalled is how long the consumer has polled without progress in any partition.
 	stalled time.Duration
 	// unplaced has the partitions that start where auto.offset.reset says.
-	unplaced []storage.TopicPartition
+	unplaced      []storage.TopicPartition
+	hasToldOfWait bool
 }
 
 func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends, error) {
@@ -52,6 +56,9 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 	}
 	if j.settings.Is("isolation.level", "read_committed") {
 		e.isolation = 1
+	}
+	if j.settings.Has("isolation.level") { // only a user who has chosen read_committed expects a stop at an open transaction
+		e.limitIsolation = e.isolation
 	}
 	partitions, err := j.partitions(ctx, e)
 	if err != nil {
@@ -66,6 +73,8 @@ func (j *consumeJob) findEnds(ctx context.Context, client *admin.Client) (*ends,
 	targets := e.limits
 	if from.when != admin.OffsetTimes["latest"] {
 		targets = e.list(ctx, admin.SortedPartitions(earliest), from.when)
+	} else if j.inGroup() && e.isolation != e.limitIsolation { // a new group starts before an open transaction
+		targets = e.listIsolated(ctx, admin.SortedPartitions(earliest), from.when, e.isolation)
 	}
 	stored, err := e.committed(ctx)
 	if at := j.offset.EpochOffset().Offset; j.hasOffset && at >= 0 {
@@ -177,8 +186,12 @@ func (j *consumeJob) partitions(ctx context.Context, e *ends) (all []storage.Top
 
 // list leaves out the partitions that fail, and remembers them.
 func (e *ends) list(ctx context.Context, partitions []storage.TopicPartition, when int64) map[storage.TopicPartition]int64 {
+	return e.listIsolated(ctx, partitions, when, e.limitIsolation)
+}
+
+func (e *ends) listIsolated(ctx context.Context, partitions []storage.TopicPartition, when int64, isolation int8) map[storage.TopicPartition]int64 {
 	offsets := map[storage.TopicPartition]int64{}
-	for tp, r := range e.client.ListIsolatedOffsets(ctx, partitions, when, e.isolation) {
+	for tp, r := range e.client.ListIsolatedOffsets(ctx, partitions, when, isolation) {
 		if r.Err != nil {
 			e.failed[tp] = r
 			delete(e.next, tp)
@@ -291,10 +304,26 @@ func (e *ends) skipGaps(ctx context.Context) {
 		if r.Err == nil {
 			e.probed[tp] = r.Value
 			e.advance(tp, r.Value.offset)
+			e.awaitTransaction(tp)
 		} else if ctx.Err() == nil {
 			e.failed.Set(tp, 0, r.Err)
 			delete(e.next, tp)
 		}
+	}
+}
+
+// awaitTransaction fails a partition that an open transaction has held back for too long.
+func (e *ends) awaitTransaction(tp storage.TopicPartition) {
+	at, isOpen := e.next[tp]
+	switch {
+	case !isOpen || e.probed[tp] != probe{offset: at, isHeld: true}:
+	case e.stalled >= e.client.Timeout:
+		e.failed.Set(tp, 0, fmt.Errorf("an open transaction has held back the records from offset %d on for %v; find it with ottla transactions "+
+			"describe-producers, raise default.api.timeout.ms, or stop before it with --isolation-level read_committed", at, e.client.Timeout))
+		delete(e.next, tp)
+	case e.stalled >= tellWaitAfter && !e.hasToldOfWait:
+		e.hasToldOfWait = true
+		fmt.Fprintf(e.client.Err, "Waiting for an open transaction in %s.\n", tp)
 	}
 }
 
@@ -317,6 +346,7 @@ func deletedError(offset int64) error {
 type probe struct {
 	offset    int64
 	hasRecord bool // at that offset
+	isHeld    bool // that offset is not below the last stable one
 }
 
 // nextRecord reads past a gap. Only batches prove a gap: a slow remote tier gives an empty response too.
@@ -329,6 +359,8 @@ func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.Top
 			return probe{}, deletedError(at)
 		case err != nil, p == nil:
 			return probe{offset: at}, err
+		case isolation == 1 && p.LastStableOffset <= at && at < p.HighWatermark:
+			return probe{offset: at, isHeld: true}, nil
 		case len(p.RecordBatches) == 0 && isolation == 1: // the batch after the gap may be in an open transaction
 			isolation = 0
 			continue
@@ -342,7 +374,7 @@ func (e *ends) nextRecord(ctx context.Context, leader admin.Node, tp storage.Top
 		}
 		read, after := kgo.ProcessFetchPartition(options, p, e.decompressor, nil)
 		if len(read.Records) > 0 {
-			return probe{read.Records[0].Offset, true}, nil
+			return probe{offset: read.Records[0].Offset, hasRecord: isolation == e.isolation}, nil
 		}
 		if read.Err != nil || after <= at { // the consumer reports an unreadable batch
 			break
