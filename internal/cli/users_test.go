@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
 )
@@ -90,4 +93,24 @@ func TestAPasswordStaysIfItsSuccessorCannotBeWritten(t *testing.T) {
 			t.Fatalf("ottla %s exits with %d: %s", step.args, code, &errs)
 		}
 	}
+}
+
+func TestAClientFileStaysIfTheResultIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		w.way.loses = func(key int16) bool { return key == kmsg.AlterUserSCRAMCredentials.Int16() }
+		for _, flags := range []string{"--file $DIR/first", "--new-password --file $DIR/second"} {
+			file := flags[strings.Index(flags, "$"):]
+			w.expect(t.Context(), "users add shop "+flags, `(?s)the result is unknown.*Keep `+file+`.*exit 1`)
+			w.expect(t.Context(), "topics --list --command-config "+file, `exit 0`)
+		}
+		w.way.loses = nil
+		w.expect(t.Context(), "acls --add --deny-principal User:limited --operation Alter --cluster", `exit 0`)
+		w.expect(t.Context(), "users add later", `exit 0`) // the brokers then know that ACL
+		w.logIn("limited", "secret")
+		w.expect(t.Context(), "users add shop --new-password --file $DIR/refused", `(?s)set the password of shop: .*exit 1`)
+		if _, err := os.Stat(w.expand("$DIR/refused")); err == nil {
+			t.Error("the file with a refused password stays")
+		}
+	})
 }

@@ -26,10 +26,10 @@ const (
 
 // clientFile is where a user's password goes. It is opened before the user is created.
 type clientFile struct {
-	library string
-	out     io.Writer
-	file    *os.File // of --file
-	isValid bool     // the cluster has the file's password
+	library    string
+	out        io.Writer
+	file       *os.File // of --file
+	mayBeValid bool     // the cluster has got the file's password, and has not refused it
 }
 
 func openClientFile(s *command.Streams, cmd *cobra.Command) (*clientFile, error) {
@@ -77,13 +77,21 @@ func (c *clientFile) write(l *login) error {
 	return err
 }
 
-// discardIfInvalid closes the file, and removes it if the command has failed before the cluster had its password.
+// name is for messages.
+func (c *clientFile) name() string {
+	if c.file == nil {
+		return "the printed client file"
+	}
+	return c.file.Name()
+}
+
+// discardIfInvalid closes the file, and removes it if the cluster cannot have its password.
 func (c *clientFile) discardIfInvalid() {
 	if c.file == nil {
 		return
 	}
 	_ = c.file.Close() // write has synced it
-	if !c.isValid {
+	if !c.mayBeValid {
 		_ = os.Remove(c.file.Name())
 	}
 }

@@ -149,10 +149,15 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if err := t.change(ctx, wanted, t.create).Err("resource"); err != nil {
 		return fmt.Errorf("user %s was not created, because its ACLs were not: %w", user, err)
 	}
-	if err := configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password); err != nil {
+	err = configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password)
+	if isRefusal(err) {
 		return fmt.Errorf("set the password of %s: %w", user, err)
 	}
-	out.isValid = true
+	out.mayBeValid = true
+	if err != nil {
+		return fmt.Errorf("set the password of %s: the result is unknown: %w. Keep %s and any earlier client file until you have seen which one logs in, "+
+			"or set another password with --new-password", user, err, out.name())
+	}
 	if err := configs.DeleteCredentials(ctx, t.Client, user, stale); err != nil {
 		return fmt.Errorf("the old password of %s still works with %s: %w", user, stale[0], err)
 	}
@@ -162,6 +167,13 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 		fmt.Fprintf(s.Err, "It also has %s from before; see ottla acls --list --principal User:%s\n", plural.Count(earlier, "ACL"), user)
 	}
 	return nil
+}
+
+// isRefusal reports whether the cluster has certainly not stored a password. After a timeout, an interruption or a
+// change of the controller, it may still do so.
+func isRefusal(err error) bool {
+	refusals := []error{kerr.ClusterAuthorizationFailed, kerr.UnacceptableCredential, kerr.UnsupportedSaslMechanism, kerr.UnsupportedVersion}
+	return !admin.OutcomeUnknown(err) && slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // checkExistence returns the other mechanisms for which the user's old password would still work.
