@@ -78,7 +78,7 @@ func TestURLsAreShownWithoutCredentials(t *testing.T) {
 	}
 }
 
-func TestVariablesThatOverrideTheFileAreRefusedOrLogged(t *testing.T) {
+func TestVariablesThatOverrideTheFileAreLogged(t *testing.T) {
 	t.Parallel()
 	c := servertest.New(t, "log.retention.hours=168")
 	c.Format(t)
@@ -93,10 +93,14 @@ func TestVariablesThatOverrideTheFileAreRefusedOrLogged(t *testing.T) {
 		}
 		return s.Log()
 	}
-	launch("would ignore: KAFKA_LOG_RETENTION_HOURS, KAFKA_SSL_KEY_PASSWORD", script, c.Properties)
+	// Each of these two would stop ottla server.
+	contains(t, "the log of the script", launch("Starting node", "KAFKA_NODE_ID=77", "KAFKA_CFG_ZOOKEEPER_CONNECT=z:2181", script, c.Properties),
+		"KAFKA_LOG_RETENTION_HOURS,KAFKA_NODE_ID,KAFKA_SSL_KEY_PASSWORD")
+	launch("Starting node", "KAFKA_BROKER_ID=1", script, c.Properties, "--override", "node.id=${env:KAFKA_BROKER_ID}", "--override", "config.providers=env",
+		"--override", "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider")
 	const logged = "overrides the configuration file (variable=KAFKA_LOG_RETENTION_HOURS, key=log.retention.hours"
 	contains(t, "the log in the image", launch("Starting node", "OTTLA_CONTAINER=true", script, c.Properties), logged)
 	contains(t, "the log of ottla server", launch("Starting node", ottla, "server", c.Properties), logged)
 	c.Start(t)
-	launch("BLOCK   the variable KAFKA_LOG_RETENTION_HOURS", ottla, "migrate", "check", c.Properties, "--bootstrap-server", c.Bootstrap)
+	launch("WARN    the variable KAFKA_LOG_RETENTION_HOURS", ottla, "migrate", "check", c.Properties, "--bootstrap-server", c.Bootstrap)
 }

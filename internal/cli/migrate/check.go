@@ -68,7 +68,7 @@ type checker struct {
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
-	cfg, refused, err := serve.LoadConfig(cmd, args)
+	cfg, variables, err := serve.LoadConfig(cmd, args)
 	if command.IsUsage(err) {
 		return err
 	}
@@ -81,10 +81,10 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		c.memory = int64(mib) << 20
 	}
 	c.refuse(err)
-	for _, v := range refused {
-		c.add(block, "the variable %s changes a setting of the file, which Kafka ignores and Ottla's kafka-server-start.sh refuses; "+
-			"unset it, or write its value into the file. If you start the node with ottla server, the variable works: "+
-			`keep it, and repeat this check with --override %s="$%[1]s"`, v.Name, v.Key)
+	for _, v := range variables {
+		c.add(warn, "the variable %s would change a setting. Kafka, kafka-server-start.sh and this check ignore it, but ottla server applies it, "+
+			"as the script did up to Ottla 0.13. If the node needs the value, write it into the file; "+
+			`or, for ottla server, repeat this check with --override %s="$%[1]s"`, v.Name, v.Key)
 	}
 	if toKafka, _ := cmd.Flags().GetBool("to-kafka"); toKafka {
 		if err == nil {

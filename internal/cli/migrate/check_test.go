@@ -171,12 +171,15 @@ func TestAVariableThatOverridesTheFileIsNamed(t *testing.T) {
 	c := ottlatest.Start(t)
 	t.Setenv("KAFKA_LOG_RETENTION_HOURS", "1")
 	t.Setenv("KAFKA_SSL_KEY_PASSWORD", "hunter2")
-	out := expect(t, c, "", "log.retention.hours=168", 1, "BLOCK   the variable KAFKA_LOG_RETENTION_HOURS changes")
+	t.Setenv("KAFKA_NUM_PARTITIONS", "none") // it would block if it were applied
+	out := expect(t, c, "", "log.retention.hours=168", 0, "WARN    the variable KAFKA_LOG_RETENTION_HOURS would change")
 	if !strings.Contains(out, "KAFKA_SSL_KEY_PASSWORD") || strings.Contains(out, "hunter2") {
 		t.Errorf("the variable with a secret:\n%s", out)
 	}
 	if !strings.Contains(out, `--override log.retention.hours="$KAFKA_LOG_RETENTION_HOURS"`) {
 		t.Errorf("the finding has no advice for ottla server:\n%s", out)
 	}
-	expect(t, c, "", "log.retention.hours=168", 0, "Blockers: 0", "--override", "log.retention.hours=1", "--override", "ssl.key.password=hunter2")
+	if out := expect(t, c, "", "log.retention.hours=168", 0, "Blockers: 0", "--override", "log.retention.hours=1"); strings.Contains(out, "RETENTION_HOURS") {
+		t.Errorf("a variable that --override repeats is named:\n%s", out)
+	}
 }

@@ -3,7 +3,6 @@ package serve
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 
@@ -93,32 +92,23 @@ func variableOf(e config.Entry) string { return strings.TrimPrefix(e.File, varia
 // Variable is an environment variable that changes the setting Key.
 type Variable struct{ Name, Key string }
 
-// forgottenVariables returns the variables that kafka-server-start.sh refuses. In the image, variables are the
-// usual way to configure a node.
+// forgottenVariables returns the variables that kafka-server-start.sh ignores, although they would change a setting.
 func (s settings) forgottenVariables() (variables []Variable) {
-	if os.Getenv(containerVariable) == "true" {
-		return nil
-	}
 	for _, e := range s.overrides() {
 		variables = append(variables, Variable{variableOf(e), e.Key})
 	}
 	return variables
 }
 
-// checkVariables fails if Kafka's script would run the node with other settings than Ottla does under its name.
-func (s settings) checkVariables() error {
-	var names []string
-	for _, v := range s.forgottenVariables() {
-		names = append(names, v.Name)
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return fmt.Errorf("the environment changes settings of %s, which Kafka's script would ignore: %s. "+
-		"Unset these variables, or write their values into the file, or start the node with ottla server", s.path, strings.Join(names, ", "))
-}
-
 func (s settings) logOverrides(log *slog.Logger) {
+	var ignored []string
+	for _, v := range s.ignoredVariables {
+		ignored = append(ignored, v.Name)
+	}
+	if len(ignored) > 0 {
+		log.Warn("Environment variables are not taken as settings; to apply them, write them into the file or start with ottla server",
+			"variables", strings.Join(ignored, ","), "file", s.path)
+	}
 	for _, e := range s.overrides() {
 		log.Info("An environment variable overrides the configuration file", "variable", variableOf(e), "key", e.Key, "file", s.path)
 	}

@@ -16,28 +16,28 @@ func TestWhichVariablesOverrideTheFile(t *testing.T) {
 		"KAFKA_NUM_NETWORK_THREADS=3", "KAFKA_RSM_CONFIG_KEY_PREFIX=a",
 	}), config.Entry{Key: "num.io.threads", Value: "6", File: "--override"})
 	want := []string{"KAFKA_LOG_RETENTION_HOURS", "KAFKA_LOG_RETENTION_MS", "KAFKA_RSM_CONFIG_KEY_PREFIX", "KAFKA_SSL_KEY_PASSWORD"}
-	if got := refusedNames(s); !slices.Equal(got, want) {
+	if got := forgottenNames(s); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	s.path = ""
-	if got := refusedNames(s); got != nil {
+	if got := forgottenNames(s); got != nil {
 		t.Errorf("without a file: got %v", got)
 	}
 }
 
-func refusedNames(s settings) (names []string) {
+func forgottenNames(s settings) (names []string) {
 	for _, v := range s.forgottenVariables() {
 		names = append(names, v.Name)
 	}
 	return names
 }
 
-func TestOnlyAVariableWithAnEffectIsRefused(t *testing.T) {
+func TestOnlyAVariableWithAnEffectIsNamed(t *testing.T) {
 	const file = defaultProperties + "config.providers=env\n" +
 		"config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n"
 	for _, c := range []struct {
 		line, variable string
-		isRefused      bool
+		isNamed        bool
 	}{
 		{"broker.rack=${env:KAFKA_BROKER_RACK}", "KAFKA_BROKER_RACK=a", false},
 		{"broker.rack=zone-${env:KAFKA_BROKER_RACK}", "KAFKA_BROKER_RACK=a", true},
@@ -65,8 +65,8 @@ func TestOnlyAVariableWithAnEffectIsRefused(t *testing.T) {
 			name, value, _ := strings.Cut(c.variable, "=")
 			t.Setenv(name, value)
 			s := settings{path: "server.properties", text: []byte(file + c.line), more: config.FromEnvironment([]string{c.variable})}
-			if err := s.checkVariables(); (err != nil) != c.isRefused {
-				t.Errorf("beside %q: got %v", c.line, err)
+			if names := forgottenNames(s); (names != nil) != c.isNamed {
+				t.Errorf("beside %q: got %v", c.line, names)
 			}
 		})
 	}

@@ -61,6 +61,7 @@ func NewServer(s *command.Streams) *cobra.Command {
 		Short: "Run a node: broker, controller, or both",
 		Long: `Run a node until it gets SIGTERM or ctrl-C. The configuration is a Kafka server.properties, which KAFKA_* environment
 variables and --override take precedence over. Format its directories first with ottla storage format.
+Under the name kafka-server-start.sh, it takes settings from variables only in the container image.
 
 Without a configuration, the node is broker and controller on localhost:9092, and formats ./ottla-data on its first start.
 It has no replica, so it fsyncs each write before it acknowledges it, unless you override log.flush.interval.messages.
@@ -78,12 +79,16 @@ The web console listens on ottla.console.listener, and without a configuration o
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if s.AsKafka && len(args) == 0 && !cmd.Flags().Changed("config") { // Kafka's has no defaults to start with
+			if s.AsKafka && !namesFile(cmd, args) { // Kafka's has no defaults to start with
 				fmt.Fprintf(s.Err, "USAGE: %s.sh server.properties [--override property=value]*\n", command.KafkaName(cmd))
 				return command.Exit(1)
 			}
+			read := readSettings
+			if s.AsKafka {
+				read = readScriptSettings
+			}
 			s.Err = systemd.Errors(s.Err)
-			err := serve(cmd.Context(), s, command.Text(cmd, "log-level"), func() (settings, error) { return readSettings(cmd, args) })
+			err := serve(cmd.Context(), s, command.Text(cmd, "log-level"), func() (settings, error) { return read(cmd, args) })
 			return serviceExit(s, err)
 		},
 	}
@@ -106,11 +111,6 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	settings, err := read()
 	if err != nil {
 		return setupError{serverErrors(err)}
-	}
-	if s.AsKafka {
-		if err := settings.checkVariables(); err != nil {
-			return setupError{serverErrors(err)}
-		}
 	}
 	cfg, err := config.Load(settings.path, settings.text, settings.more...)
 	if err != nil {
@@ -273,8 +273,9 @@ type settings struct {
 
 	pod *strimzi.Pod // nil unless the Strimzi operator configures the node
 
-	ignoredLevels  []string // of the log4j variables in a container
-	ignoredScripts []string // that another image would run at its start
+	ignoredVariables []Variable // that would change a setting, but not under the name of Kafka's script
+	ignoredLevels    []string   // of the log4j variables in a container
+	ignoredScripts   []string   // that another image would run at its start
 
 	// How to format empty directories, if variables say so.
 	clusterID, initialControllers string
@@ -284,10 +285,10 @@ type settings struct {
 // builtIn reports whether the text is defaultProperties.
 func (s settings) builtIn() bool { return s.path == "" && len(s.text) > 0 }
 
-// LoadConfig returns the configuration that ottla server would have with the same arguments and
-// environment, and the variables that kafka-server-start.sh would refuse. It is a usage error if they give none.
-func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, refused []Variable, _ error) {
-	s, err := readSettings(cmd, args)
+// LoadConfig returns the configuration that kafka-server-start.sh would have with the same arguments and
+// environment, and the variables that it would ignore. It is a usage error if they give none.
+func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, ignored []Variable, _ error) {
+	s, err := readScriptSettings(cmd, args)
 	if err != nil {
 		return nil, nil, command.Usage(err.Error())
 	}
@@ -295,11 +296,36 @@ func LoadConfig(cmd *cobra.Command, args []string) (_ *config.Node, refused []Va
 		return nil, nil, command.Usage("the node's server.properties is missing")
 	}
 	cfg, err := config.Load(s.path, s.text, s.more...)
-	return cfg, s.forgottenVariables(), err
+	return cfg, s.ignoredVariables, err
 }
 
 // readSettings collects file, environment and flags.
 func readSettings(cmd *cobra.Command, args []string) (settings, error) {
+	return readSettingsIn(os.Environ(), cmd, args)
+}
+
+// readScriptSettings adds no variables to a file, as Kafka's script adds none. Placeholders still read them. In the
+// image, variables are the usual way to configure a node.
+func readScriptSettings(cmd *cobra.Command, args []string) (settings, error) {
+	if !namesFile(cmd, args) || os.Getenv(containerVariable) == "true" {
+		return readSettings(cmd, args)
+	}
+	out, err := readSettingsIn(nil, cmd, args)
+	if err != nil {
+		return out, err
+	}
+	with := out
+	_ = with.readEnvironment(os.Environ(), "/") // a variable that is ignored cannot be wrong
+	with.more = append(with.more, out.more...)
+	out.ignoredVariables = with.forgottenVariables()
+	return out, nil
+}
+
+func namesFile(cmd *cobra.Command, args []string) bool {
+	return strings.Join(args, "") != "" || command.Text(cmd, "config") != ""
+}
+
+func readSettingsIn(environ []string, cmd *cobra.Command, args []string) (settings, error) {
 	var out settings
 	path := command.Text(cmd, "config")
 	if len(args) == 1 {
@@ -309,7 +335,7 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 		path = args[0]
 	}
 	out.path = path
-	if err := out.readEnvironment(os.Environ(), "/"); err != nil {
+	if err := out.readEnvironment(environ, "/"); err != nil {
 		return out, err
 	}
 	switch {
