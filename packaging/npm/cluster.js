@@ -64,7 +64,7 @@ function isRecord(value) {
  * @returns {string[]}
  */
 function flags(options) {
-  const { brokers = 1, controllers, topics = {}, settings = {}, args = [], ...security } = options;
+  const { brokers, controllers, topics = {}, settings = {}, args = [], ...security } = options;
   const { tls = false, users = {}, allow = [], deny = [], ...others } = security;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
@@ -86,11 +86,11 @@ function flags(options) {
     throw new TypeError('allow and deny must be arrays, as in ["alice:Write:topic:orders"]');
   }
   return [
-    `--tls=${tls}`,
+    ...(tls === false ? [] : [`--tls=${tls}`]),
     ...Object.entries(users).map(([name, password]) => `--user=${name}:${password}`),
     ...allow.map((acl) => `--allow=${acl}`),
     ...deny.map((acl) => `--deny=${acl}`),
-    `--brokers=${brokers}`,
+    ...(brokers === undefined ? [] : [`--brokers=${brokers}`]),
     ...(controllers === undefined ? [] : [`--controllers=${controllers}`]),
     ...Object.entries(topics).map(([name, partitions]) => `--topic=${name}:${partitions}`),
     ...Object.entries(settings).map(([key, value]) => `--override=${key}=${value}`),

@@ -121,7 +121,9 @@ class Cluster:
             raise TypeError('users must map names to passwords, as in {"alice": "secret"}')
         if isinstance(allow, str) or isinstance(deny, str):
             raise TypeError('allow and deny must be lists, as in ["alice:Write:topic:orders"]')
-        command = [str(BINARY), "cluster", "--fixture", f"--brokers={brokers}"]
+        command = [str(BINARY), "cluster", "--fixture"]
+        if brokers != 1:  # the default, which args may replace
+            command.append(f"--brokers={brokers}")
         if controllers is not None:
             command.append(f"--controllers={controllers}")
         command += [f"--topic={name}:{count}" for name, count in (topics or {}).items()]

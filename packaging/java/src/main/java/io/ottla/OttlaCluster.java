@@ -174,12 +174,17 @@ public final class OttlaCluster implements AutoCloseable {
 
     /** Sets the number of brokers, which have ids from 1. */
     public Builder brokers(int count) {
-      return args("--brokers=" + count);
+      return replace("--brokers=", count);
     }
 
     /** Sets the number of dedicated controllers. By default, several brokers get one. */
     public Builder controllers(int count) {
-      return args("--controllers=" + count);
+      return replace("--controllers=", count);
+    }
+
+    private Builder replace(String flag, int count) {
+      flags.removeIf(earlier -> earlier.startsWith(flag));
+      return args(flag + count);
     }
 
     /** Adds a topic with up to three replicas. */
