@@ -246,7 +246,7 @@ var dependencies = map[string]struct {
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
 	"github.com/coreos/go-systemd/v22":      {[]string{"cli/systemd"}, "readiness notifications, and detecting the journal"},
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
-	"github.com/go-json-experiment/json":    {[]string{"cli/console"}, "JSON lines, read strictly and quickly; encoding/json takes doubled fields and changes invalid text"},
+	"github.com/go-json-experiment/json":    {[]string{"cli/console", "cli/setup"}, "JSON, read strictly and quickly; encoding/json takes doubled fields and changes invalid text"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/schollz/progressbar/v3":     {[]string{"cli/progress"}, "progress bars"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},

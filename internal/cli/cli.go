@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/serve"
@@ -25,20 +22,14 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 }
 
 // contextFor returns the context in which a tool runs, and a function that releases it.
-type contextFor func(tool string) (ctx context.Context, stop func())
+type contextFor func(command.Signals) (ctx context.Context, stop func())
 
-// signalContext is the contextFor of a process. A server, which container also starts, handles signals
-// itself, and would miss one that a context had caught before that.
-func signalContext(tool string) (ctx context.Context, stop func()) {
-	if tool == "server" || tool == "container" {
+// signalContext is the contextFor of a process.
+func signalContext(signals command.Signals) (ctx context.Context, stop func()) {
+	if signals == command.HandlesSignals {
 		return context.Background(), func() {}
 	}
-	return watchSignals(needsCleanup(tool))
-}
-
-// needsCleanup reports whether the tool has throttles to remove or a group to leave before it exits.
-func needsCleanup(tool string) bool {
-	return slices.Contains([]string{"rebalance", "console-consumer", "console-share-consumer", "consumer-perf-test"}, tool)
+	return watchSignals(signals == command.CleansUp)
 }
 
 // echoDelay is how long after the first signal further ones count as its copies. timeout(1) and sudo pass
@@ -108,11 +99,11 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 		rest = append(strings.Fields(cmd.CommandPath())[1:], toolArgs...)
 	}
 	root.SetArgs(rest)
-	ctx, stop := newContext(toolOf(cmd))
+	ctx, stop := newContext(command.SignalsOf(cmd))
 	defer stop()
 	ctx, output := watchOutput(ctx, cmd, stdout)
 	defer output.endReader(nil)
-	if !runsNodes(cmd) { // a node inspects its log stream, and outlives that stream's failure
+	if command.JobOf(cmd) != command.RunsNodes {
 		s.Out = output
 		root.SetOut(output)
 	}
@@ -127,14 +118,6 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 		err = unfinished(s, cmd, output)
 	}
 	return command.Report(s, cmd, err)
-}
-
-// toolOf returns the name of the top-level command that cmd belongs to.
-func toolOf(cmd *cobra.Command) string {
-	for cmd.HasParent() && cmd.Parent().HasParent() {
-		cmd = cmd.Parent()
-	}
-	return cmd.Name()
 }
 
 // missingScript says what to do instead of calling a script of Kafka that Ottla does not stand in for.

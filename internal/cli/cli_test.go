@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
 // An empty list of brokers is an error, not an answer without content.
@@ -23,5 +25,5 @@ func TestNoBrokersAreAnError(t *testing.T) {
 
 // run is Main with a context in place of signals.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return execute(func(string) (context.Context, func()) { return ctx, func() {} }, args, stdin, stdout, stderr)
+	return execute(func(command.Signals) (context.Context, func()) { return ctx, func() {} }, args, stdin, stdout, stderr)
 }

@@ -17,7 +17,7 @@ func wantClusterRefused(t *testing.T, want string, args ...string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // a cluster that starts by mistake ends at once
 	var errs strings.Builder
-	code := run(ctx, append([]string{"ottla", "cluster", "--port=0"}, args...), nil, io.Discard, &errs)
+	code := run(ctx, clusterLine(args), nil, io.Discard, &errs)
 	if code == 0 || !strings.Contains(errs.String(), want) {
 		t.Errorf("%s: exit %d with %q, want %q", args, code, &errs, want)
 	}

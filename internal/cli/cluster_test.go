@@ -31,7 +31,7 @@ func startCluster(t *testing.T, args ...string) *development {
 	d := &development{t: t, end: cancel, code: make(chan int, 1)}
 	out, w := io.Pipe()
 	go func() {
-		code := run(ctx, append([]string{"ottla", "cluster", "--port", "0"}, args...), strings.NewReader(""), w, &d.errors)
+		code := run(ctx, clusterLine(args), strings.NewReader(""), w, &d.errors)
 		w.Close()
 		d.code <- code
 	}()
@@ -45,6 +45,15 @@ func startCluster(t *testing.T, args ...string) *development {
 	}
 	t.Fatalf("the cluster ended with %d before it served: %s", <-d.code, d.errors.String())
 	return nil
+}
+
+// clusterLine chooses free ports, unless args name one.
+func clusterLine(args []string) []string {
+	line := append([]string{"ottla", "cluster"}, args...)
+	if !strings.Contains(strings.Join(args, " "), "--port") {
+		line = append(line, "--port=0")
+	}
+	return line
 }
 
 // stop ends the cluster as a signal does.

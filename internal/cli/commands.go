@@ -138,10 +138,7 @@ without --bootstrap-server they talk to $OTTLA_BOOTSTRAP_SERVER, else to the add
 		cmd := c.make(s)
 		cmd.GroupID = c.group
 		cmd.SuggestFor = guesses[c.name]
-		if cmd.Annotations == nil {
-			cmd.Annotations = map[string]string{}
-		}
-		cmd.Annotations[command.ScriptKey] = c.script
+		command.Annotate(cmd, command.ScriptKey, c.script)
 		cmd.Flags().SortFlags = true
 		root.AddCommand(cmd)
 	}

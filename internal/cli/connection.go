@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,7 +29,7 @@ func prepareConnection(s *command.Streams, cmd *cobra.Command) {
 			return err
 		}
 		for _, flag := range []string{"bootstrap-server", "bootstrap-controller"} {
-			if variable := admin.VariableOf(cmd, flag); variable != "" && !onlyReads(cmd) {
+			if variable := admin.VariableOf(cmd, flag); variable != "" && !command.JobOf(cmd).OnlyReads() {
 				fmt.Fprintf(s.Err, "Using %s from %s.\n", command.Printable(command.Text(cmd, flag)), variable)
 			}
 		}
@@ -49,23 +48,4 @@ func nameVariable(cmd *cobra.Command, name, variable string) {
 	} else {
 		flag.Usage += " (default $" + variable + ")"
 	}
-}
-
-// readers are the commands and subcommands that never change a cluster.
-var readers = []string{
-	"health", "explain", "metadata-shell", "get-offsets", "broker-api-versions", "compare-replicas", "dump-log", "describe", "describe-producers",
-	"info", "random-uuid", "list", "list-endpoints", "cluster-id", "api-versions", "find-hanging", "safe-to-stop", "verify", "check", "version-mapping", "feature-dependencies",
-}
-
-// onlyReads is false for whatever it does not know.
-func onlyReads(cmd *cobra.Command) bool {
-	switch {
-	case slices.Contains(readers, cmd.Name()), slices.Contains(readers, toolOf(cmd)), cmd.HasSubCommands():
-		return true
-	case cmd.Name() == "console-consumer":
-		return !command.Given(cmd, "group")
-	case command.Given(cmd, "reset-offsets"):
-		return !command.Given(cmd, "execute")
-	}
-	return len(command.GivenOf(cmd, "list", "describe", "generate", "dry-run", "validate-regex", "version")) > 0
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync/atomic"
 	"syscall"
 
@@ -21,25 +20,12 @@ func unfinished(s *command.Streams, cmd *cobra.Command, output *watchedOutput) e
 		fmt.Fprintf(s.Err, "the output is incomplete: %v\n", *err)
 		s.MarkIncomplete()
 	}
-	if !s.IsIncomplete() || (s.AsKafka && (onlyReads(cmd) || slices.Contains(recordReaders, cmd.Name()))) {
+	job := command.JobOf(cmd)
+	isReader := job.OnlyReads() || job == command.ConsumesInGroup
+	if !s.IsIncomplete() || (s.AsKafka && isReader) {
 		return nil
 	}
 	return command.Exit(1)
-}
-
-// recordReaders count as readers even in a group. They return an error if they cannot store the group's progress.
-var recordReaders = []string{"console-consumer", "console-share-consumer", "consumer-perf-test"}
-
-// printsOnly reports whether a command has no other result than its output. A consumer handles a closed pipe itself, and
-// the exit code of a check is its verdict.
-func printsOnly(cmd *cobra.Command) bool {
-	checks := []string{"health", "compare-replicas", "safe-to-stop", "verify", "check"}
-	return onlyReads(cmd) && !slices.Contains(recordReaders, cmd.Name()) && !slices.Contains(checks, cmd.Name())
-}
-
-// runsNodes reports whether a command can start a node.
-func runsNodes(cmd *cobra.Command) bool {
-	return slices.Contains([]string{"server", "cluster", "launch", "strimzi"}, cmd.Name())
 }
 
 // watchedOutput is a standard output that remembers its first failed write. Most tools print without checking, and
@@ -68,7 +54,7 @@ func (o *watchedOutput) hasEnded(err error) bool {
 func (o *watchedOutput) Write(p []byte) (int, error) {
 	n, err := o.to.Write(p)
 	if errors.Is(err, syscall.EPIPE) || command.IsClosedPipe(err) {
-		if printsOnly(o.cmd) {
+		if command.JobOf(o.cmd) == command.Prints {
 			o.endReader(io.ErrClosedPipe)
 		}
 		return n, io.ErrClosedPipe

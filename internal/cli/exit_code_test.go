@@ -205,6 +205,16 @@ var exitCases = []exitCase{
 	{1, noScript, "version >full", `no space left`},
 }
 
+// allCommands leaves out the root, help and completion.
+func allCommands(parent *cobra.Command) (all []*cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		if cmd.Name() != "help" && cmd.Name() != "completion" {
+			all = append(append(all, cmd), allCommands(cmd)...)
+		}
+	}
+	return all
+}
+
 func TestEveryCommandHasAnExitCase(t *testing.T) {
 	root := newRoot(&command.Streams{})
 	covered := map[*cobra.Command][]string{}
@@ -213,10 +223,12 @@ func TestEveryCommandHasAnExitCase(t *testing.T) {
 		cmd, _, _ := root.Find(words)
 		covered[cmd] = append(covered[cmd], words...)
 	}
-	for pending := root.Commands(); len(pending) > 0; pending = slices.Concat(pending[1:], pending[0].Commands()) {
-		cmd := pending[0]
-		if tool := toolOf(cmd); cmd.HasSubCommands() || tool == "help" || tool == "completion" { // those two are cobra's
+	for _, cmd := range allCommands(root) {
+		if cmd.HasSubCommands() {
 			continue
+		}
+		if command.JobOf(cmd) == "" {
+			t.Errorf("%s does not say what its exit code means; call command.Declare", cmd.CommandPath())
 		}
 		if covered[cmd] == nil {
 			t.Errorf("add %s to exitCases", cmd.CommandPath())

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
 const signalChild = "OTTLA_TEST_SIGNAL_CHILD"
@@ -75,8 +77,8 @@ func TestOnlyTheServerHasNoSignalContext(t *testing.T) {
 		"ottla": true, "ottla backup run": true, "ottla topics --topic server": true,
 	} {
 		var got bool
-		execute(func(tool string) (context.Context, func()) {
-			ctx, stop := signalContext(tool)
+		execute(func(signals command.Signals) (context.Context, func()) {
+			ctx, stop := signalContext(signals)
 			got = ctx.Done() != nil
 			return ctx, stop
 		}, strings.Fields(line+" --help"), nil, io.Discard, io.Discard)

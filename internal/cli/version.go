@@ -9,7 +9,7 @@ import (
 )
 
 func newVersion(s *command.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of Ottla and the Kafka version that it implements",
 		Args:  cobra.NoArgs,
@@ -18,4 +18,5 @@ func newVersion(s *command.Streams) *cobra.Command {
 			return nil
 		},
 	}
+	return command.Declare(cmd, command.Prints)
 }

@@ -78,6 +78,9 @@ func (c *credential) parse(list string) error {
 		if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
 			value = value[1 : len(value)-1]
 		}
+		if earlier, isRepeated := values[key]; isRepeated && earlier != value {
+			return errors.New("--add-scram: a credential has one key twice; repeat the flag for each user")
+		}
 		values[key] = value
 	}
 	take := func(key string) (string, bool) {

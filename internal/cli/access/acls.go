@@ -59,7 +59,8 @@ func NewACLs(s *command.Streams) *cobra.Command {
 	f.Bool("consumer", false, "the operations that a consumer needs on topics and groups")
 	f.Bool("idempotent", false, "with --producer: also allow idempotent writes")
 	f.Bool("force", false, "remove without asking for confirmation")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "list")
+	return command.Declare(cmd, command.Changes)
 }
 
 // aclResource is a pattern of names of a type; the word in filters, too.

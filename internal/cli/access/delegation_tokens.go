@@ -39,7 +39,8 @@ need an authenticated user, so --command-config must give the login settings.`,
 	f.String("max-life-time-period", "", "the token's maximum lifetime in `ms`; -1 for the broker's limit")
 	f.String("renew-time-period", "", "the renewal period in `ms`; -1 for the broker's default")
 	f.String("expiry-time-period", "", "expire the token after this many `ms`; -1 expires it at once")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "describe")
+	return command.Declare(cmd, command.Changes)
 }
 
 // tokenAction is an action with the flags that it needs, and those that it refuses.

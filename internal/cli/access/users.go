@@ -62,7 +62,7 @@ It may not delete or reconfigure a topic. Grant anything else with ottla acls.`,
 	}
 	admin.Flags(add)
 	admin.Flags(remove)
-	cmd.AddCommand(add, remove)
+	cmd.AddCommand(command.Declare(add, command.Changes), command.Declare(remove, command.Changes))
 	return cmd
 }
 

@@ -208,6 +208,7 @@ func flagSettings(cmd *cobra.Command) (all, file map[string]string) {
 	}
 	all = map[string]string{}
 	maps.Copy(all, file)
-	maps.Copy(all, command.KeyValues(append(pairs, cmd.Flags().Args()...)))
+	single, _ := command.KeyValues(append(pairs, cmd.Flags().Args()...)) // the tool reports the error
+	maps.Copy(all, single)
 	return all, file
 }

@@ -170,8 +170,9 @@ func TestADryRunFindsWhatWouldStopTheRestore(t *testing.T) {
 	must(t, err)
 	login := filepath.Join(t.TempDir(), "client")
 	must(t, os.WriteFile(login, regexp.MustCompile(`username=.*;`).ReplaceAll(text, []byte(`username="backup" password="very-secret";`)), 0o600))
-	s.run(restoreLine+"--dry-run --rename orders=copy --command-config "+login, 1, "grant the user AlterConfigs")
-	s.run(restoreLine+"--rename orders=granted --command-config "+login, 0)
+	asBackup := "ottla backup restore --store s3://backups/prod --bootstrap-server " + s.cluster.Brokers()[0].Addr() + " --command-config " + login
+	s.run(asBackup+" --dry-run --rename orders=copy", 1, "grant the user AlterConfigs")
+	s.run(asBackup+" --rename orders=granted", 0)
 
 	full := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Setting("ottla.log.disk.reserve.bytes", "1000000000000000"))
 	line := "ottla backup restore --dry-run --store s3://backups/prod --bootstrap-server " + full.BootstrapServers()

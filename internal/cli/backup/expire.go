@@ -25,7 +25,8 @@ restore. On a terminal, it asks before it deletes more than half of the checkpoi
 	cmd.Flags().String("keep", "", "the `duration` that stays restorable, such as 12h, 30d, 4w, 6mo or 1y; m means minutes")
 	cmd.Flags().Bool("dry-run", false, "count the objects, and delete nothing")
 	cmd.Flags().Bool("yes", false, "do not ask on a terminal")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func (s *session) expire() error {

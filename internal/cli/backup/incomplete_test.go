@@ -110,7 +110,7 @@ func TestGroupsWithoutACoordinatorDoNotPassForAbsent(t *testing.T) {
 	second.Stop()
 	s.settle()
 	s.runUntil(runLine+" --once", listLine, "has no leader, so no broker lists its groups")
-	s.run(runLine+" --once --groups= --store file://"+filepath.ToSlash(t.TempDir()), 0)
+	s.run("ottla backup run --bootstrap-server kafka-1:9092 --once --groups= --store file://"+filepath.ToSlash(t.TempDir()), 0)
 	second.Start()
 	s.eventually(topicsLine+"--describe --topic __consumer_offsets --unavailable-partitions", "^$")
 	line := restoreLine + "--rename orders=copy --dry-run"

@@ -29,7 +29,7 @@ func newList(s *command.Streams) *cobra.Command {
 	f.String("at", "", "show the backup as it was at this `time`, in RFC 3339 or as a duration ago")
 	f.Bool("checkpoints", false, "list the checkpoints instead, the newest first")
 	f.Bool("json", false, "print JSON")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 type listing struct {

@@ -51,7 +51,8 @@ exit code 0 means that it has restored all that it has listed. After an interrup
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, the default, is no limit")
 	f.String("timeout", "5m", "give up after this `duration` without progress; 5m by default")
 	f.Bool("dry-run", false, "show the plan, and check the rights, the free space and that the objects exist, but read no records and change nothing")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func (s *session) restoreOptions() (o restore.Options, _ error) {

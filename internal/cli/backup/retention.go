@@ -26,7 +26,8 @@ consumers have caught up: the brokers then delete the records that exceed the re
 	excludeFlag(cmd)
 	f.StringSlice("rename", nil, "the restore's new name of a topic, as `old=new`; may be repeated")
 	f.Bool("dry-run", false, "show the settings and what they would delete, and change nothing")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func (s *session) applyRetention() error {

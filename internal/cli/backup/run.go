@@ -34,7 +34,7 @@ first checkpoint fails, or if another backup writes to the store. It needs no ri
 	f.Bool("skip-hidden-offsets", false, "skip offsets at a log's end for which the cluster returns no records, as Redpanda does; a very slow record may be lost")
 	f.Uint8("fenced-exit-code", 1, "the exit `code` if another backup writes to the store, for a service manager; 1 by default")
 	f.Bool("once", false, "exit at the first checkpoint that has everything, or with 1 after a minute without progress")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func (s *session) run() error {

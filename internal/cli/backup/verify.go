@@ -29,7 +29,7 @@ then exits with 1.`
 	excludeFlag(cmd)
 	f.String("max-age", "", "fail if the newest checkpoint is older than this `duration`, or lacks a topic of the compared cluster")
 	f.String("at", "", "compare the checkpoint of this `time` instead of the newest")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 func (s *session) verify() (err error) {

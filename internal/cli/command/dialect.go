@@ -45,12 +45,17 @@ func KafkaName(cmd *cobra.Command) string {
 }
 
 // Prepare gives a tool and its subcommands what all of them share: error texts of its dialect, help that goes where
-// Kafka's goes, and completions.
+// Kafka's goes, completions, and the refusal of input that would be dropped.
 func Prepare(s *Streams, cmd *cobra.Command) {
 	nameValues(cmd.Flags())
 	nameValues(cmd.PersistentFlags())
+	cmd.Flags().VisitAll(guardValue)
+	cmd.PersistentFlags().VisitAll(guardValue)
 	if check := cmd.Args; check != nil && DialectOf(cmd) == plainCobra {
 		cmd.Args = func(c *cobra.Command, args []string) error { return asUsage(check(c, args)) }
+	}
+	if cmd.Args == nil && DialectOf(cmd) == JoptSimple {
+		cmd.Args = noStrayArguments(s)
 	}
 	if DialectOf(cmd) == JoptSimple { // those have no arguments but flags
 		cmd.ValidArgsFunction = cobra.NoFileCompletions

@@ -34,7 +34,7 @@ func NormaliseJopt(flags *pflag.FlagSet, args []string) ([]string, error) {
 			out = append(out, arg)
 			continue
 		}
-		if flag.Value.Type() != "bool" && flag.Value.Type() != "stringArray" {
+		if flag.Value.Type() != "bool" && !Repeats(flag) {
 			if seen[name] {
 				return nil, Usagef("--%s is given more than once", name)
 			}
@@ -68,6 +68,8 @@ func flagError(d Dialect, err error) error {
 	var noValue *pflag.ValueRequiredError
 	var badValue *pflag.InvalidValueError
 	switch {
+	case errors.Is(err, errSecondValue) && errors.As(err, &badValue):
+		return secondValueError(badValue.GetFlag())
 	case d == plainCobra:
 		return Usage(err.Error())
 	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() != "":
@@ -159,19 +161,10 @@ func number(cmd *cobra.Command, name string, bits int) (int64, error) {
 	return n, nil
 }
 
-// KeyValues reads key=value arguments; a missing value is empty, the last of a key counts.
-func KeyValues(args []string) map[string]string {
-	m := make(map[string]string, len(args))
-	for _, a := range args {
-		key, value, _ := strings.Cut(a, "=")
-		m[key] = value
-	}
-	return m
-}
-
 // VersionFlag adds --version to a tool whose Kafka counterpart has it: given, it is all that the tool looks at.
 func VersionFlag(s *Streams, cmd *cobra.Command) {
 	cmd.Flags().Bool("version", false, "print the Kafka version that this tool implements, and exit")
+	DeclareFlags(cmd, Prints, "version")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if v, _ := cmd.Flags().GetBool("version"); v {

@@ -71,7 +71,7 @@ exit code is then 1 if a replica has such a value or could not be read.`,
 	cmd.Flags().String("topic", "", "compare the topics that match this `pattern`, whatever their cleanup.policy")
 	cmd.Flags().String("key", "", "say which replicas have a value for this `key`, instead of comparing them")
 	cmd.Flags().String("key-base64", "", "as --key, for a `key` that is no text")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 // run is one run of the command.

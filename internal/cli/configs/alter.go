@@ -100,10 +100,9 @@ func (t *configs) added() (map[string]string, error) {
 				return nil, errors.New("--add-config takes brackets only around a whole value; " +
 					"put a value that has brackets into --add-config-file, without the outer ones")
 			}
-			if earlier, isRepeated := added[key]; isRepeated && earlier != value {
-				return nil, fmt.Errorf("setting %.80q is given twice, with different values; keep one", key)
+			if err := command.PutOnce(added, key, value); err != nil {
+				return nil, err
 			}
-			added[key] = value
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(added)) {

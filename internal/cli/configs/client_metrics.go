@@ -41,7 +41,8 @@ func NewClientMetrics(s *command.Streams) *cobra.Command {
 	f.String("interval", "", "the push interval in `ms`; empty restores the default (alter)")
 	f.String("match", "", "the clients that push metrics, as `key=pattern,...` (alter)")
 	f.String("metrics", "", "the `prefixes` of the metrics' names, separated by commas (alter)")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "list", "describe")
+	return command.Declare(cmd, command.Changes)
 }
 
 // metricsChanges are the flags of --alter with the settings that they make.

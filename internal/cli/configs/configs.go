@@ -56,7 +56,9 @@ credentials. Clients and IP addresses have quotas.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runConfigs(cmd.Context(), s, cmd, names) }
 	command.OfferJSON(s, cmd, "describe")
 	command.VersionFlag(s, cmd)
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "describe")
+	command.DeclareRepeats(cmd, "entity-default")
+	return command.Declare(cmd, command.Changes)
 }
 
 // The types of what has settings, as the flags name them.

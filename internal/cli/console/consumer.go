@@ -79,7 +79,9 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	command.CompleteWith(cmd, "isolation-level", "read_uncommitted", "read_committed")
 	command.CompleteWith(cmd, "formatter", formatterPackage+"DefaultMessageFormatter",
 		formatterPackage+"LoggingMessageFormatter", formatterPackage+"NoOpMessageFormatter")
-	return cmd
+	command.DeclareFlags(cmd, command.ConsumesInGroup, "group")
+	command.DeclareSignals(cmd, command.CleansUp)
+	return command.Declare(cmd, command.Consumes)
 }
 
 // consumeJob is what the flags of one run ask for.

@@ -69,7 +69,7 @@ If records are lost, the last line on standard error has their count; the exit c
 	for _, old := range []string{"property", "producer-property", "producer.config", "max-partition-memory-bytes"} {
 		_ = f.MarkHidden(old)
 	}
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 // renamed is a flag that Kafka is about to remove, and the one that replaces it.
@@ -108,7 +108,11 @@ func readProperties(cmd *cobra.Command, fileFlags, pairFlags []string) (properti
 		maps.Copy(p.file, more)
 	}
 	for _, name := range pairFlags {
-		maps.Copy(p.pairs, command.KeyValues(command.Texts(cmd, name)))
+		more, err := command.KeyValues(command.Texts(cmd, name))
+		if err != nil {
+			return p, err
+		}
+		maps.Copy(p.pairs, more)
 	}
 	return p, nil
 }

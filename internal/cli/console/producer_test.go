@@ -12,14 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
-	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
 func TestProducerWithoutIdempotenceFillsItsRequests(t *testing.T) {
 	for pairs, want := range map[string]int32{
 		"acks=all": 16384, "acks=1": 1 << 20, "enable.idempotence=false": 1 << 20, "acks=1 batch.size=2000": 2000,
 	} {
-		settings := admin.NewSettings(admin.ConsoleProducer, nil, command.KeyValues(strings.Fields(pairs)))
+		settings := admin.NewSettings(admin.ConsoleProducer, nil, keyValues(t, pairs))
 		sender, err := newSender(settings, []string{"127.0.0.1:0"}, io.Discard, nil) // it dials only for a record
 		if err != nil {
 			t.Fatal(err)

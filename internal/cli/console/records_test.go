@@ -51,7 +51,7 @@ func TestLineReader(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var got []string
-			r, err := newLineReader("t", command.KeyValues(strings.Fields(tc.props)), strings.NewReader(tc.in))
+			r, err := newLineReader("t", keyValues(t, tc.props), strings.NewReader(tc.in))
 			for err == nil {
 				var rec *kgo.Record
 				if rec, err = r.next(); err == nil {
@@ -100,7 +100,7 @@ func TestRecordFormat(t *testing.T) {
 		{"value.deserializer=com.example.Avro", "deserializer com.example.Avro is unknown; use a class of org.apache.kafka.common.serialization"},
 	} {
 		var out strings.Builder
-		f, err := newRecordFormat(command.KeyValues(strings.Fields(tc.props)))
+		f, err := newRecordFormat(keyValues(t, tc.props))
 		if err == nil {
 			err = f.write(&out, rec)
 		}
@@ -130,4 +130,12 @@ func TestLineReaderDoesNotKeepALineThatIsTooLong(t *testing.T) {
 	if next, err := r.next(); err != nil || string(next.Value) != "next" {
 		t.Errorf("the next line is %v, %v", next, err)
 	}
+}
+
+func keyValues(t *testing.T, pairs string) map[string]string {
+	values, err := command.KeyValues(strings.Fields(pairs))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return values
 }

@@ -46,7 +46,8 @@ A new group starts according to its share.auto.offset.reset, by default at the e
 	f.Bool("reject-message-on-error", false, "reject a record that cannot be printed, instead of stopping")
 	f.String("consumer-config", "", "deprecated: use --command-config")
 	_ = f.MarkHidden("consumer-config")
-	return cmd
+	command.DeclareSignals(cmd, command.CleansUp)
+	return command.Declare(cmd, command.ConsumesInGroup)
 }
 
 const defaultShareGroup = "console-share-consumer"

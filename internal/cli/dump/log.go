@@ -36,6 +36,7 @@ Files may be read while a server writes them. Further arguments are files too, s
   ottla dump-log --files ottla-data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder
   ottla dump-log --files ottla-data/orders-0/00000000000000000000.index --index-sanity-check`,
 		Annotations: command.ReadAs(command.JoptSimple),
+		Args:        cobra.ArbitraryArgs,
 		RunE:        func(cmd *cobra.Command, args []string) error { return runDumpLog(cmd.Context(), s, cmd, args) },
 	}
 	f := cmd.Flags()
@@ -58,7 +59,7 @@ Files may be read while a server writes them. Further arguments are files too, s
 	f.String("value-decoder-class", stringDecoder, "the `class` that reads values")
 	command.Optional(cmd, "key-decoder-class", stringDecoder)
 	command.Optional(cmd, "value-decoder-class", stringDecoder)
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 // dump is one run of dump-log.

@@ -43,7 +43,7 @@ func NewGroups(s *command.Streams) *cobra.Command {
 	f.Bool("consumer", false, "only consumer groups, including classic ones")
 	f.Bool(shareKind, false, "only share groups")
 	f.Bool(streamsKind, false, "only streams groups")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func listAll(ctx context.Context, t *groupTool) error {

@@ -19,7 +19,7 @@ import (
 
 // NewExplainGroup makes the subcommand group of explain.
 func NewExplainGroup(s *command.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "group ID", Short: "Explain why a group of any type rebalances or lags", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
@@ -33,6 +33,7 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 			return (&groupTool{Client: client, cmd: cmd}).explain(cmd.Context(), args[0])
 		},
 	}
+	return command.Declare(cmd, command.Prints)
 }
 
 // shown is how many members or partitions an explanation names.

@@ -39,6 +39,7 @@ func NewConsumerGroups(s *command.Streams) *cobra.Command {
 	f.String("validate-regex", "", "check whether a regular `expression` is valid in a subscription")
 	f.String("type", "", "list groups with their types, or only those of these `types`, separated by commas")
 	command.Optional(cmd, "type", " ")
+	command.DeclareFlags(cmd, command.Prints, "validate-regex")
 	return cmd
 }
 

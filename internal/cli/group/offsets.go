@@ -36,6 +36,8 @@ func resetFlags(cmd *cobra.Command, kind string) {
 	f.String("from-file", "", "reset to the offsets in a CSV `file`, as --export prints it")
 	f.Bool("dry-run", false, "show what would change, and change nothing")
 	f.Bool("execute", false, "change the offsets")
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	command.DeclareFlags(cmd, command.Changes, "execute")
 	f.Bool("export", false, "print the new offsets as CSV")
 	if kind != shareKind {
 		f.Bool("force", false, "also reset a running group: remove its members, which rejoin and go on from the new offsets")

@@ -56,6 +56,8 @@ func groupFlags(s *command.Streams, cmd *cobra.Command, kind string, actions []g
 	for _, a := range actions {
 		f.Bool(a.name, false, a.text)
 	}
+	command.Declare(cmd, command.Changes)
+	command.DeclareFlags(cmd, command.Prints, "list", "describe", "reset-offsets")
 	f.StringArray("group", nil, "the group's `id`; may be repeated")
 	f.Bool("all-groups", false, strings.TrimSpace("all "+kind)+" groups")
 	f.Bool("offsets", false, "describe the offsets and the lag (the default)")

@@ -41,7 +41,7 @@ A standby controller counts as down 2 s after its last fetch.`,
 	cmd.Flags().Bool("json", false, "print the result as JSON")
 	command.DurationFlag(cmd.Flags(), "wait", 0, "check again until the cluster is healthy, for this `duration`, such as 2m")
 	command.DurationFlag(cmd.Flags(), "timeout", admin.ShortTime, fmt.Sprintf("the `duration` that a node has for each response (default %v)", admin.ShortTime))
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

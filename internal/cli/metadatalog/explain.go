@@ -47,7 +47,7 @@ broker or controller. With --snapshot it is read from the files of a running or 
 		newExplainProblems(s),
 		usage.NewExplainTopic(s),
 		usage.NewExplainUser(s),
-		&cobra.Command{
+		command.Declare(&cobra.Command{
 			Use: "partition TOPIC-N", Short: "Explain a partition, such as orders-0", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				topic, index, ok := explain.ParsePartition(args[0])
@@ -56,8 +56,8 @@ broker or controller. With --snapshot it is read from the files of a running or 
 				}
 				return explainPartition(cmd.Context(), s, cmd, storage.TopicPartition{Topic: topic, Partition: index})
 			},
-		},
-		&cobra.Command{
+		}, command.Prints),
+		command.Declare(&cobra.Command{
 			Use: "broker ID", Short: "Explain a broker", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				id, err := strconv.ParseInt(args[0], 10, 32)
@@ -66,11 +66,11 @@ broker or controller. With --snapshot it is read from the files of a running or 
 				}
 				return explainBroker(cmd.Context(), s, cmd, int32(id))
 			},
-		},
-		&cobra.Command{
+		}, command.Prints),
+		command.Declare(&cobra.Command{
 			Use: "quorum", Short: "Explain the quorum of controllers", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error { return explainQuorum(cmd.Context(), s, cmd) },
-		},
+		}, command.Prints),
 	)
 	return cmd
 }

@@ -41,7 +41,7 @@ func newExplainAccess(s *command.Streams) *cobra.Command {
 	f.Bool("cluster", false, "the resource is the cluster")
 	f.String("host", "", "the client's IP `address` (default: one that no ACL names)")
 	f.String("config", "", "a node's properties `file`, for super.users and allow.everyone.if.no.acl.found")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func explainAccess(s *command.Streams, cmd *cobra.Command, args []string) error {

@@ -44,7 +44,7 @@ func aboutPartition(l *explain.Ledger, topic string, index int32) conditionFilte
 }
 
 func newExplainProblems(s *command.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "problems", Short: "List the findings of ottla health, with every condition of the nodes", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := sourceOf(cmd)
@@ -68,6 +68,7 @@ func newExplainProblems(s *command.Streams) *cobra.Command {
 			return nil
 		},
 	}
+	return command.Declare(cmd, command.Prints)
 }
 
 // printReporters says whose conditions the findings cover.

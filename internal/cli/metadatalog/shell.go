@@ -40,7 +40,7 @@ recall earlier input.`,
 	f.String("bootstrap-controller", "", "a controller of a running cluster instead, `host:port[,host:port]`")
 	f.String("command-config", "", "a properties `file` of client settings")
 	f.SetInterspersed(false)
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func metadataShell(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {

@@ -53,7 +53,7 @@ It then reads only the node's file and metadata log.`,
 	cmd.Flags().StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
 	cmd.Flags().Bool("to-kafka", false, "check the settings for the way back to Kafka")
 	cmd.Flags().Int32("memory-mib", 0, "the `MiB` of memory that Ottla will have (default: what this command has)")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 // checker is one run of the check.

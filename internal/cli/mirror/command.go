@@ -35,8 +35,8 @@ Alter on the cluster, and list and describe need Describe.`,
 		newSimple(s, "pause", "Stop copying; the topics stay read-only", protocol.MirrorPause, "Paused"),
 		newSimple(s, "resume", "Continue copying, also after an interrupted promotion, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
 		newVerify(s), newPlan(s), newPromote(s), newFailover(s), newApplyRetention(s),
-		newSubcommand(s, "delete --mirror NAME", "Remove a mirror whose topics are all promoted or deleted",
-			func(ctx context.Context, r *run) error { return r.delete(ctx) }),
+		command.Declare(newSubcommand(s, "delete --mirror NAME", "Remove a mirror whose topics are all promoted or deleted",
+			func(ctx context.Context, r *run) error { return r.delete(ctx) }), command.Changes),
 	)
 	return cmd
 }
@@ -75,13 +75,14 @@ func newSubcommand(s *command.Streams, use, short string, fn func(context.Contex
 }
 
 func newSimple(s *command.Streams, name, short string, op protocol.MirrorOp, past string) *cobra.Command {
-	return newSubcommand(s, name+" --mirror NAME", short, func(ctx context.Context, r *run) error {
+	cmd := newSubcommand(s, name+" --mirror NAME", short, func(ctx context.Context, r *run) error {
 		_, err := ask[mirrorapi.Empty](ctx, r.client, op, mirrorapi.Name{Mirror: r.mirror})
 		if err == nil {
 			fmt.Fprintf(r.Out, "%s mirror %s.\n", past, r.mirror)
 		}
 		return err
 	})
+	return command.Declare(cmd, command.Changes)
 }
 
 func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
@@ -106,7 +107,8 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	command.DurationFlag(f, "local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, a new mirror's default, tiers none")
 	f.Bool("skip-hidden-offsets", false, "skip offsets at a log's end for which the source returns no records, as Redpanda does; a very slow record may be lost")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {

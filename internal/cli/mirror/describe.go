@@ -19,7 +19,7 @@ import (
 )
 
 func newList(s *command.Streams) *cobra.Command {
-	return newSubcommand(s, "list", "List the mirrors, with their states and lag", func(ctx context.Context, r *run) error {
+	cmd := newSubcommand(s, "list", "List the mirrors, with their states and lag", func(ctx context.Context, r *run) error {
 		mirrors, err := ask[[]mirrorapi.Mirror](ctx, r.client, protocol.MirrorDescribe, mirrorapi.Name{})
 		if err != nil {
 			return err
@@ -32,6 +32,7 @@ func newList(s *command.Streams) *cobra.Command {
 		}
 		return table.Flush()
 	})
+	return command.Declare(cmd, command.Prints)
 }
 
 // totalLag returns the lag of the partitions that are not promoted, or -1 if one is unknown.
@@ -76,7 +77,7 @@ func newDescribe(s *command.Streams) *cobra.Command {
 		return r.printJSON(m)
 	})
 	cmd.Flags().Bool("json", false, "print JSON, in which -1 stands for an unknown number")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func (r *run) printJSON(value any) error {

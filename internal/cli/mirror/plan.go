@@ -23,7 +23,7 @@ other differences are warnings.`
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`, and their groups")
 	cmd.Flags().Bool("json", false, "print JSON, with every finding and each group's offsets on both sides")
 	quietTimeFlag(cmd)
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 // plan prints the comparison for a promotion, or with force, for a failover.

@@ -23,7 +23,8 @@ had, which may delete old records at once. It leaves out the topics whose retent
 unless you name them, those that had stopped.`
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
 	cmd.Flags().Bool("dry-run", false, "list the settings and what they would delete, and change nothing")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func (r *run) applyRetention(ctx context.Context) (err error) {

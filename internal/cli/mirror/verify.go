@@ -36,7 +36,7 @@ compacted away. The exit code is 1 if a partition differs, is missing after a pr
 compared. It needs Describe on this cluster, Read and DescribeConfigs on the topics here, and Read at the source.`
 	cmd.Flags().String("source-config", "", "a properties `file` with the client settings for the source, which the cluster never reveals")
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 func (r *run) verify(ctx context.Context) error {

@@ -32,7 +32,7 @@ kafka-broker-api-versions.sh does.`,
 	}
 	admin.Flags(cmd)
 	command.VersionFlag(s, cmd)
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

@@ -22,14 +22,14 @@ func AddTools(s *command.Streams, cmd *cobra.Command) {
 		cmd.Args = command.ArgparseChoice("cluster-id", "unregister", "unregister-controller", "list-endpoints", "api-versions")
 		cmd.RunE = func(*cobra.Command, []string) error { return command.Usage("a command is required") }
 	}
-	unregister := clusterTool(s, "unregister", "Unregister a broker that will not return", unregisterBroker)
+	unregister := clusterTool(s, command.Changes, "unregister", "Unregister a broker that will not return", unregisterBroker)
 	unregister.Flags().Int32P("id", "i", 0, "the broker's `id`")
-	controller := clusterTool(s, "unregister-controller", "Unregister a controller that will not return", unregisterController)
+	controller := clusterTool(s, command.Changes, "unregister-controller", "Unregister a controller that will not return", unregisterController)
 	controller.Flags().Int32P("id", "i", 0, "the controller's `id`")
-	endpoints := clusterTool(s, "list-endpoints", "List the endpoints of the brokers or the controllers", listEndpoints)
+	endpoints := clusterTool(s, command.Prints, "list-endpoints", "List the endpoints of the brokers or the controllers", listEndpoints)
 	endpoints.Flags().Bool("include-fenced-brokers", false, "also list fenced brokers")
-	cmd.AddCommand(clusterTool(s, "cluster-id", "Show the cluster id", showClusterID), unregister, controller, endpoints,
-		clusterTool(s, "api-versions", "Show the API versions that each broker or controller supports", clusterAPIVersions))
+	cmd.AddCommand(clusterTool(s, command.Prints, "cluster-id", "Show the cluster id", showClusterID), unregister, controller, endpoints,
+		clusterTool(s, command.Prints, "api-versions", "Show the API versions that each broker or controller supports", clusterAPIVersions))
 }
 
 // clusterRun is one run of a subcommand.
@@ -38,7 +38,7 @@ type clusterRun struct {
 	cmd *cobra.Command
 }
 
-func clusterTool(s *command.Streams, name, short string, run func(context.Context, *clusterRun) error) *cobra.Command {
+func clusterTool(s *command.Streams, job command.Job, name, short string, run func(context.Context, *clusterRun) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: name + " [flags]", Short: short, Args: command.ArgparseNoArgs, Annotations: command.ReadAs(command.Argparse4j),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -62,7 +62,7 @@ func clusterTool(s *command.Streams, name, short string, run func(context.Contex
 	f.StringP("command-config", "c", "", "a properties `file` with client settings")
 	f.String("config", "", "deprecated: use --command-config")
 	_ = f.MarkHidden("config")
-	return cmd
+	return command.Declare(cmd, job)
 }
 
 func checkClusterFlags(s *command.Streams, cmd *cobra.Command) error {

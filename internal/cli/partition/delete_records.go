@@ -35,7 +35,7 @@ The file has the form {"partitions": [{"topic": "orders", "partition": 0, "offse
 	admin.Flags(cmd)
 	command.VersionFlag(s, cmd)
 	cmd.Flags().String("offset-json-file", "", "the `file` with partitions and offsets")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func deleteRecords(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

@@ -42,7 +42,7 @@ func NewGetOffsets(s *command.Streams) *cobra.Command {
 	f.String("time", "latest", "which offset: latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or the "+
 		"first since a `time`: in ms, as a date or a time with its zone, or a duration ago such as 15m")
 	f.Bool("exclude-internal-topics", false, "omit internal topics")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 // partitionPattern is one pattern of --topic-partitions: topics, and partitions from first up to but without end.
@@ -167,7 +167,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 	var patterns []partitionPattern
 	for _, rule := range command.List(cmd, "topic-partitions") {
 		m := partitionRule.FindStringSubmatch(rule)
-		if m == nil {
+		if m == nil || slices.ContainsFunc(m[2:], isTooLarge) {
 			return nil, fmt.Errorf("--topic-partitions: pattern '%s' is invalid; write TOPIC, TOPIC:N or TOPIC:FROM-TO", rule)
 		}
 		re, err := admin.TopicPattern(cmp.Or(m[1], ".*"))
@@ -187,6 +187,12 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 		patterns = append(patterns, p)
 	}
 	return patterns, nil
+}
+
+// isTooLarge reports whether digits exceed every partition's number.
+func isTooLarge(digits string) bool {
+	_, err := strconv.ParseInt(digits, 10, 32)
+	return errors.Is(err, strconv.ErrRange)
 }
 
 // compactDate is a date of this century without separators, up to its day, minute or second. As milliseconds, which

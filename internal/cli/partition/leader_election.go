@@ -42,7 +42,7 @@ and may lose records.`,
 	f.String("path-to-json-file", "", "a `file` with partitions: {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}")
 	f.String("admin.config", "", "deprecated: use --command-config")
 	_ = f.MarkHidden("admin.config")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 // electionPatience is how long this tool waits, unless its configuration says otherwise.

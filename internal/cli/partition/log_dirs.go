@@ -33,7 +33,7 @@ bytes, and the lag of replicas that are moving between directories.`,
 	f.Bool("describe", false, "show the directories")
 	f.String("topic-list", "", "show only partitions of these `topics`, separated by commas")
 	f.String("broker-list", "", "show only these `brokers`, separated by commas")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 // What the tool prints, in the order of Kafka's.

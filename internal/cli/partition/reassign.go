@@ -54,7 +54,8 @@ A file of topics: {"topics": [{"topic": "orders"}]}`,
 	f.Bool("additional", false, "start even if another reassignment is running; also changes the throttles (execute)")
 	f.Bool("disallow-replication-factor-change", false, "refuse to change a partition's replication factor (execute)")
 	f.Bool("preserve-throttles", false, "keep the throttles (verify, cancel)")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "list", "generate")
+	return command.Declare(cmd, command.Changes)
 }
 
 // reassignAction is an action with the flags that it needs, and those that it takes besides.

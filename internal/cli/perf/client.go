@@ -43,7 +43,11 @@ func readSettings(cmd *cobra.Command, role admin.Role, oldFileFlag string, pairs
 			return nil, command.Usagef("property %d on the command line is malformed; write key=value", i+1)
 		}
 	}
-	return &settings{admin.NewSettings(role, props, command.KeyValues(pairs)), cmd}, nil
+	single, err := command.KeyValues(pairs)
+	if err != nil {
+		return nil, err
+	}
+	return &settings{admin.NewSettings(role, props, single), cmd}, nil
 }
 
 // flag is the value of an int64 flag.

@@ -48,7 +48,8 @@ func NewConsumer(streams *command.Streams) *cobra.Command {
 	f.StringArray("command-property", nil, "a consumer property, `key=value`; may be repeated")
 	f.Int64("messages", 0, "deprecated: use --num-records")
 	f.String("consumer.config", "", "deprecated: use --command-config")
-	return cmd
+	command.DeclareSignals(cmd, command.CleansUp)
+	return command.Declare(cmd, command.ConsumesInGroup)
 }
 
 func runConsumer(streams *command.Streams, cmd *cobra.Command) error {

@@ -47,7 +47,7 @@ func NewProducer(streams *command.Streams) *cobra.Command {
 	f.StringArray("command-property", nil, "producer properties, as one or more `key=value`")
 	f.StringArray("producer-props", nil, "deprecated: use --command-property")
 	f.String("producer.config", "", "deprecated: use --command-config")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func runProducer(streams *command.Streams, cmd *cobra.Command, args []string) error {

@@ -39,7 +39,8 @@ supplies its node id, metadata directory and listeners, so run this command on i
 		},
 	}
 	cmd.Flags().Bool("dry-run", false, "print the change without making it")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func newRemoveController(s *command.Streams) *cobra.Command {
@@ -56,7 +57,8 @@ func newRemoveController(s *command.Streams) *cobra.Command {
 	f.StringP("controller-directory-id", "d", "", "the `id` of its metadata directory, as describe --status shows it")
 	f.Bool("dry-run", false, "print the change without making it")
 	f.Bool("unregister", false, "also delete the controller's registration after removing it")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	return command.Declare(cmd, command.Changes)
 }
 
 func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

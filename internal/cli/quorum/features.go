@@ -54,11 +54,13 @@ metadata.version determines which records the controllers may write; the others 
 	for _, c := range []*cobra.Command{upgrade, downgrade, disable} {
 		c.Flags().StringArray("feature", nil, "a `feature`, with =LEVEL except for disable; may be repeated")
 		c.Flags().Bool("dry-run", false, "validate the change without making it")
+		command.Declare(c, command.Changes)
+		command.DeclareFlags(c, command.Prints, "dry-run")
 		if c != upgrade {
 			c.Flags().Bool("unsafe", false, "downgrade even if metadata may be lost")
 		}
 	}
-	cmd.AddCommand(describe, upgrade, downgrade, disable, newVersionMapping(s), newFeatureDependencies(s))
+	cmd.AddCommand(command.Declare(describe, command.Prints), upgrade, downgrade, disable, newVersionMapping(s), newFeatureDependencies(s))
 	return cmd
 }
 

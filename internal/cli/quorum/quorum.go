@@ -57,7 +57,7 @@ removes controllers. Unlike Kafka's tool, it can also recover a quorum that has 
 	f.Bool("status", false, "a summary: leader, epoch, high watermark, voters, observers")
 	f.Bool("replication", false, "a table: the log end and the lag of each voter and observer")
 	f.Bool("human-readable", false, "with --replication: times as \"123 ms ago\"")
-	cmd.AddCommand(describe, newAddController(s), newRemoveController(s), newRecover(s))
+	cmd.AddCommand(command.Declare(describe, command.Prints), newAddController(s), newRemoveController(s), newRecover(s))
 	return cmd
 }
 

@@ -64,7 +64,7 @@ majority. No committed change is lost then.
 	f.String("backup", "", "a new `directory` for the backup of its metadata log (default: next to its metadata directory)")
 	f.Bool("new-addresses", false, "the voters have their data, but a majority of them has new host names or ports")
 	f.Bool("execute", false, "carry out the plan")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error {

@@ -48,6 +48,8 @@ the cluster id, the node id and the cluster's initial controllers.`,
 			return nil
 		},
 	}
+	command.Declare(info, command.Prints)
+	command.Declare(random, command.Prints)
 	cmd.AddCommand(newStorageFormat(s), info, newStorageCheck(s), newVersionMapping(s), newFeatureDependencies(s), random)
 	return cmd
 }
@@ -78,7 +80,7 @@ formatted directories alone, and refuses one whose disk is in /etc/fstab but is 
 	f.StringArrayP("feature", "f", nil, "the level of a feature, `feature=level`; may be repeated")
 	f.StringArrayP("add-scram", "S", nil, "an initial SCRAM `credential`, such as SCRAM-SHA-256=[name=alice,password=secret]; "+
 		"may be repeated")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 // nodeConfig reads the file that --config names.
@@ -187,7 +189,9 @@ func featureFlags(cmd *cobra.Command, o *format.Options) error {
 		if o.Features == nil {
 			o.Features = map[string]int16{}
 		}
-		o.Features[name] = level
+		if err := command.PutOnce(o.Features, name, level); err != nil {
+			return err
+		}
 	}
 	return nil
 }

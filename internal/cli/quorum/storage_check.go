@@ -20,7 +20,7 @@ import (
 )
 
 func newStorageCheck(s *command.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "check DIR...",
 		Short: "Check every file in log directories for damage",
 		Long: `Check the log directories of a stopped Ottla or Apache Kafka node: batches, CRCs, records, indexes,
@@ -49,6 +49,7 @@ exit code 1.`,
 			return conclude(s.Out, sum)
 		},
 	}
+	return command.Declare(cmd, command.Checks)
 }
 
 // conclude says what all findings come to.

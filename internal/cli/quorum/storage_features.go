@@ -22,7 +22,7 @@ func newVersionMapping(s *command.Streams) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return versionMapping(s, cmd) },
 	}
 	cmd.Flags().StringP("release-version", "r", metadata.LatestVersion.String(), "the `release`, or metadata.version, such as 3.9 or 4.0-IV3")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func versionMapping(s *command.Streams, cmd *cobra.Command) error {
@@ -58,7 +58,7 @@ func newFeatureDependencies(s *command.Streams) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return featureDependencies(s, cmd) },
 	}
 	cmd.Flags().StringArrayP("feature", "f", nil, "the level of a feature, `feature=level`; may be repeated")
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 func featureDependencies(s *command.Streams, cmd *cobra.Command) error {

@@ -124,7 +124,9 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 	f.BoolVar(&o.skipOffline, "skip-offline", false, "go on even if partitions without a leader must stay as they are")
 	f.StringVar(&o.jsonFile, "write-json", "", "write the plan to this `file`, in the format of reassign-partitions")
 	f.BoolVar(&o.verbose, "verbose", false, "print every move with its reason")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "dry-run")
+	command.DeclareSignals(cmd, command.CleansUp)
+	return command.Declare(cmd, command.Changes)
 }
 
 func (o *options) parse(cmd *cobra.Command) error {

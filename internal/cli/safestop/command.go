@@ -45,7 +45,7 @@ It needs Describe on the cluster, and Describe and DescribeConfigs on every topi
 	f.Bool("wait", false, "repeat the check until the node is safe to stop")
 	command.DurationFlag(f, "timeout", 0, "the `duration` for which --wait waits, such as 30m (default: without limit)")
 	f.String("ignore-topic", "", "topics that may become unavailable, as a regular `expression`")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {

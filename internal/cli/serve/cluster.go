@@ -65,7 +65,7 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 	if !s.AsKafka {
 		cmd.AddCommand(safestop.New(s))
 	}
-	return cmd
+	return command.Declare(cmd, command.RunsNodes)
 }
 
 // runCluster runs a cluster until ctx ends, or a node cannot go on.

@@ -32,6 +32,8 @@ func NewContainer(s *command.Streams) *cobra.Command {
 		Long:  "Do the work of the scripts that Confluent's image and the Strimzi operator start a node with.",
 		Example: `  ottla container configure /etc/kafka/kafka.properties
   ottla container launch /etc/kafka/kafka.properties`,
+		Args: command.UnknownSubcommand("configure, launch, strimzi or kafka-ready"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	wait := &cobra.Command{
 		Use: "kafka-ready BROKERS SECONDS [flags]", Short: "Wait until a cluster has a number of brokers, as cub kafka-ready does",
@@ -40,21 +42,26 @@ func NewContainer(s *command.Streams) *cobra.Command {
 	}
 	wait.Flags().StringP("bootstrap-server", "b", "", "the brokers to ask, a `list` of host:port")
 	wait.Flags().StringP("config", "c", "", "a `file` of client properties")
-	cmd.AddCommand(wait, &cobra.Command{
+	configurer := &cobra.Command{
 		Use: "configure FILE", Short: "Write the settings of the KAFKA_* variables to a properties file",
 		Example: "  ottla container configure /etc/kafka/kafka.properties", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return configure(s, cmd, args[0]) },
-	}, &cobra.Command{
+	}
+	launch := &cobra.Command{
 		Use: "launch FILE", Short: "Run a node from a properties file alone, and format empty directories",
 		Example: "  ottla container launch /etc/kafka/kafka.properties", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return serve(cmd.Context(), s, "info", func() (settings, error) { return launchSettings(args[0]) })
 		},
-	}, &cobra.Command{
+	}
+	pod := &cobra.Command{
 		Use: "strimzi", Short: "Run a node from the files that the Strimzi operator mounts",
 		Example: "  ottla container strimzi", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return serve(cmd.Context(), s, "info", strimziSettings) },
-	})
+	}
+	cmd.AddCommand(command.Declare(wait, command.Checks), command.Declare(configurer, command.Changes),
+		command.Declare(launch, command.RunsNodes), command.Declare(pod, command.RunsNodes))
+	command.DeclareSignals(cmd, command.HandlesSignals)
 	return cmd
 }
 

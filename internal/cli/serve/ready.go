@@ -39,7 +39,7 @@ such as ottla.http.listener=127.0.0.1:9095, which serves /readyz, /healthz and /
 	f.StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
 	command.DurationFlag(f, "wait", 0, "the `duration` to wait until the node is ready, such as 30s (default: not at all)")
 	f.Bool("in-sync", false, "also require that the node's replicas have caught up since its start, as /insyncz does")
-	return cmd
+	return command.Declare(cmd, command.Checks)
 }
 
 // ready asks until the node is ready or the time is over.

@@ -98,7 +98,8 @@ The web console listens on ottla.console.listener, and without a configuration o
 	f.String("log-level", "info", "the lowest `level` to log: debug, info (the default), warn or error")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	command.VersionFlag(s, cmd)
-	return cmd
+	command.DeclareSignals(cmd, command.HandlesSignals)
+	return command.Declare(cmd, command.RunsNodes)
 }
 
 // serve runs a node to its end.

@@ -42,7 +42,7 @@ the CA, the ids and your edits. A new broker gets a copy of the last broker's se
 	f.StringSlice("rack", nil, "a broker's rack or zone, as `HOST=RACK`; give one for each broker, or none")
 	f.StringSlice("name", nil, "a further name or IP address for a host's certificate, as `HOST=NAME`")
 	f.String("data-dir", "", "the `path` of the new hosts' data (default "+defaultDataDir+")")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func runInit(s *command.Streams, cmd *cobra.Command, args []string) error {

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/security/certs"
@@ -195,6 +197,9 @@ func (d *directory) loadLayout() error {
 	decoder.DisallowUnknownFields() // a rewrite would drop them
 	if err := decoder.Decode(&d.layout); err != nil {
 		return err
+	}
+	if !jsontext.Value(text).IsValid() { // a rewrite would drop that too
+		return errors.New("it has a field twice, or text after its end")
 	}
 	if _, err := uuid.Parse(d.ClusterID); err != nil || len(d.Hosts) == 0 || slices.Contains(d.Hosts, nil) {
 		return errors.New("it lacks the cluster's id or its hosts")

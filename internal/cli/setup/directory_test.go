@@ -220,6 +220,8 @@ func TestASecondRunChangesNothingIfItFails(t *testing.T) {
 		{caKeyFile, "", "a b c", "read the CA"},
 		{layoutFile, "", "a b c", "but no " + layoutFile},
 		{layoutFile, "{", "", "restore it"},
+		{layoutFile, other[layoutFile] + other[layoutFile], "", "text after its end"},
+		{layoutFile, strings.Replace(other[layoutFile], "{", `{"lastBrokerId": 9,`, 1), "", "a field twice"},
 		{layoutFile, strings.Replace(other[layoutFile], `"c"`, `"../c"`, 1), "", "no host name"},
 		{"c/node.pem", "garbage", "", "c/node.pem is not replaced"},
 		{"c/node.pem", other["c/node.pem"], "", "another CA"},

@@ -83,7 +83,7 @@ func NewInstallFiles(s *command.Streams) *cobra.Command {
 	f.StringVar(&in.clusterID, "cluster-id", "", "the cluster's `id`")
 	f.BoolVar(&in.isNewDisk, "new-disk", false, "the host's data is gone for good")
 	f.BoolVar(&in.behindNAT, "behind-nat", false, "this machine is that host, although it has no address of that name")
-	return cmd
+	return command.Declare(cmd, command.Changes)
 }
 
 func lookUpOwner(name string) (owner, error) {

@@ -13,7 +13,7 @@ import (
 
 // NewInstallWait makes the last step of install.sh. With it, a replaced controller votes again before the user takes the next host.
 func NewInstallWait(s *command.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "install-wait FILE", Short: "Wait for the quorum of a started node; a step of install.sh", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := os.ReadFile(args[0])
@@ -31,4 +31,5 @@ func NewInstallWait(s *command.Streams) *cobra.Command {
 			return err
 		},
 	}
+	return command.Declare(cmd, command.Checks)
 }

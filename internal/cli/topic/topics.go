@@ -72,7 +72,8 @@ A legal name, such as a.b, is never an expression. --delete and --alter change t
 	f.Bool("unavailable-partitions", false, "describe only partitions whose leader is not available")
 	f.Bool("topics-with-overrides", false, "describe only topics that override a setting")
 	f.String("partition-size-limit-per-response", "", "the maximum `number` of partitions in one response (describe)")
-	return cmd
+	command.DeclareFlags(cmd, command.Prints, "list", "describe")
+	return command.Declare(cmd, command.Changes)
 }
 
 func runTopics(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -200,7 +201,10 @@ func (t *topics) parse() (newTopic, error) {
 		if !ok || strings.TrimSpace(value) == "" || strings.Contains(value, "=") {
 			return topic, fmt.Errorf("--config for %s is malformed; write name=value", name)
 		}
-		topic.configs[strings.TrimSpace(name)] = strings.TrimSpace(value)
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if err := command.PutOnce(topic.configs, name, value); err != nil {
+			return topic, err
+		}
 	}
 	return topic, checkTopicConfigs(topic.configs)
 }

@@ -14,15 +14,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // addPartitionCommands adds the commands that look at the producer state of partitions.
 func (t *tool) addPartitionCommands() {
-	producers := t.add("describe-producers", "Describe the active producers of a partition",
+	producers := t.add(command.Prints, "describe-producers", "Describe the active producers of a partition",
 		t.describeProducers, "topic", "partition")
-	abort := t.add("abort", "Abort a hanging transaction in one partition", t.abort, "topic", "partition")
-	hanging := t.add("find-hanging", "Find open transactions that no coordinator will end", t.findHanging)
+	abort := t.add(command.Changes, "abort", "Abort a hanging transaction in one partition", t.abort, "topic", "partition")
+	hanging := t.add(command.Prints, "find-hanging", "Find open transactions that no coordinator will end", t.findHanging)
 	for _, c := range []*cobra.Command{producers, abort, hanging} {
 		c.Flags().StringVar(&t.partition.Topic, "topic", "", "the topic's `name`")
 		c.Flags().Int32Var(&t.partition.Partition, "partition", 0, "the partition's `number`")

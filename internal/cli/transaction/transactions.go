@@ -36,12 +36,12 @@ func NewTransactions(s *command.Streams) *cobra.Command {
 	command.VersionFlag(s, cmd)
 	t := &tool{streams: s, root: cmd}
 
-	f := t.add("list", "List the transactional ids", t.list).Flags()
+	f := t.add(command.Prints, "list", "List the transactional ids", t.list).Flags()
 	f.Int64Var(&t.longerThanMs, "duration-filter", -1, "only transactions that started more than this many `ms` ago")
 	f.StringVar(&t.id, "transactional-id-pattern", "", "only ids that match this regular `expression`")
-	f = t.add("describe", "Describe a transactional id", t.describe, "transactional-id").Flags()
+	f = t.add(command.Prints, "describe", "Describe a transactional id", t.describe, "transactional-id").Flags()
 	f.StringVar(&t.id, "transactional-id", "", "the transactional `id`")
-	f = t.add("forceTerminateTransaction", "Abort the transaction of an id and fence its producer", t.terminate, "transactionalId").Flags()
+	f = t.add(command.Changes, "forceTerminateTransaction", "Abort the transaction of an id and fence its producer", t.terminate, "transactionalId").Flags()
 	f.StringVar(&t.id, "transactionalId", "", "the transactional `id`")
 	t.addPartitionCommands()
 	return cmd
@@ -61,7 +61,7 @@ type tool struct {
 	marker                 kmsg.WriteTxnMarkersRequestMarker
 }
 
-func (t *tool) add(name, short string, run func(context.Context) error, required ...string) *cobra.Command {
+func (t *tool) add(job command.Job, name, short string, run func(context.Context) error, required ...string) *cobra.Command {
 	sub := &cobra.Command{Use: name, Short: short, Args: command.ArgparseNoArgs}
 	sub.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if t.cmd = cmd; t.streams.AsKafka {
@@ -77,7 +77,7 @@ func (t *tool) add(name, short string, run func(context.Context) error, required
 		return admin.Classed(run(cmd.Context()))
 	}
 	t.root.AddCommand(sub)
-	return sub
+	return command.Declare(sub, job)
 }
 
 // printTable prints rows below a header of titles that blanks separate.

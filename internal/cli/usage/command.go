@@ -35,7 +35,7 @@ Brokers count requests in memory, so the output says since when they know. The e
 		},
 	}
 	command.OfferJSON(s, cmd)
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 // NewExplainUser makes the subcommand user of explain.
@@ -54,7 +54,7 @@ The connections need Alter on the cluster. The exit code is 1 if a part is left 
 		},
 	}
 	command.OfferJSON(s, cmd)
-	return cmd
+	return command.Declare(cmd, command.Prints)
 }
 
 const userPrefix = "User:"
