@@ -54,6 +54,7 @@ record < storage/producer;
 env, kerr, storage/layout < storage/space;
 record, storage/index, storage/space < storage/segment;
 storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
+storage/segment, storage/checkpoint < storage/kept < storage/check, storage/logdir;
 env < clock < controller;
 env < storage/stall, storage/logends;
 record < storage/recent < storage;

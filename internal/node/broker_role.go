@@ -47,7 +47,6 @@ func (n *brokerRole) wire() {
 	replicaConfig := replica.FromNode(n.cfg)
 	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.Of(budget.FetchSessions)
 	replicaConfig.Conditions, replicaConfig.Balancer = n.conditions, usage.Throttling{Config: n.cfg}
-	replicaConfig.OnSetAside = n.findStrays
 	replicaConfig.AbortRestsOn = txn.AbortRestsOn
 	replicaConfig.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)

@@ -25,11 +25,8 @@ func (p *hazardPublisher) Name() string { return "hazards" }
 // OnControllerChange implements image.Publisher.
 func (p *hazardPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
-// OnMetadataUpdate runs after the broker's publisher, which sets stray logs aside on the first image.
+// OnMetadataUpdate implements image.Publisher.
 func (p *hazardPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	if !p.sawFirstImage {
-		p.n.env.Go("find stray logs", p.n.findStrays)
-	}
 	if !p.sawFirstImage || len(d.Configs()) > 0 || len(d.Features()) > 0 {
 		p.checkSettings(img)
 	}

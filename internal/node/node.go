@@ -100,8 +100,6 @@ type Node struct {
 
 	applied appliedPublisher
 
-	strayRecheckPlanned atomic.Bool // see findStrays
-
 	mu              sync.Mutex
 	addresses       map[string]string // by listener
 	stopping        bool
@@ -195,7 +193,7 @@ func (n *Node) openLogManager() error {
 	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Space, o.Conditions = n.space, n.conditions
-	o.OnStray = n.findStrays
+	o.TopicName = n.topicName
 	n.applied.onApplied = func() { n.logs.OnMetadataApplied() }
 	if n.cfg.Bool("ottla.deletion.guard.enable") {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }

@@ -64,8 +64,6 @@ type Config struct {
 	CompactionHold       time.Duration
 	// Conditions, which may be nil, receives the conditions of the replicas.
 	Conditions *condition.Set
-	// OnSetAside, if set, is called after a follower has set records aside. It may block.
-	OnSetAside func()
 	// AbortRestsOn, if set, reports whether a batch has a record that the transaction coordinator fsyncs.
 	AbortRestsOn func(topic string, batch record.Batch) bool
 	// Balancer may be nil.

@@ -3,15 +3,19 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica/unmirrored"
 )
 
 // A leader that was elected uncleanly may lack committed records, of which a follower has the last copy.
-// That follower must truncate them to get in sync, so it first copies them to a directory of their own.
+// That follower must truncate them to get in sync, so it first copies them to a directory of their own. It
+// makes no copy for a topic that allows unclean elections.
 //
 // The copy can take minutes, and runs as a background job. Meanwhile the fetcher goes on with its other
 // partitions, and keeps repeating the fetch that leads to the truncation. The log stays whole and online,
@@ -47,6 +51,10 @@ func (p *Partition) awaitSetAside(log Log, offset int64) error {
 	if state.isBusy.Load() {
 		return ErrSettingAside
 	}
+	if prefersAvailability(p.m.Image(), p.Topic) {
+		p.clearBlockedTruncation()
+		return nil
+	}
 	if saved := state.saved.Load(); saved != nil && saved.covers(t) {
 		return nil
 	}
@@ -54,6 +62,17 @@ func (p *Partition) awaitSetAside(log Log, offset int64) error {
 	s := p.state
 	p.m.env.Go("set records aside", func() { p.saveTail(t, s) })
 	return ErrSettingAside
+}
+
+// prefersAvailability reports whether the metadata log allows unclean elections for a topic, whose owner has so given
+// up these records. A follower's own settings do not count, because they order no election.
+func prefersAvailability(img *image.Image, topic string) bool {
+	const key = "unclean.leader.election.enable"
+	value, isOwn := img.Configs.Get(image.ResourceTopic, topic)[key]
+	if !isOwn {
+		value = img.Configs.Get(image.ResourceBroker, "")[key]
+	}
+	return strings.EqualFold(config.Trim(value), "true")
 }
 
 func (t *tail) covers(other tail) bool {
@@ -94,9 +113,6 @@ func (p *Partition) saveTail(t tail, s State) {
 	state.saved.Store(&t)
 	logger.Warn("Set aside records that may have been committed, because the leader lacks them; read them with ottla dump-log, "+
 		"and remove the directory when you no longer need them", "highWatermark", t.log.HighWatermark(), "dir", dir)
-	if m.cfg.OnSetAside != nil {
-		m.cfg.OnSetAside()
-	}
 }
 
 func (p *Partition) clearBlockedTruncation() {

@@ -191,7 +191,7 @@ func TestSegmentsBehindAHoleGoOnlyWithTheirTopic(t *testing.T) {
 		files  int
 	}{
 		"deleted": {func(c *cutLog) {
-			c.DeleteAsideSegments(cutPartition, uuid.UUID{1})
+			c.DeleteKeptFiles(cutPartition, uuid.UUID{1})
 			c.must(c.Delete(cutPartition))
 		}, 0},
 		"reassigned": {func(c *cutLog) { c.must(c.Delete(cutPartition)) }, 2},

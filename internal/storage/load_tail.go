@@ -112,6 +112,7 @@ func (ld *loader) saveCopy(s *segment.Segment) error {
 	if err != nil {
 		return fmt.Errorf("save a copy of %s: %w", s.Path(layout.LogSuffix), err)
 	}
+	l.hasSavedFiles.Store(true)
 	l.logger.Warn("Saved a copy of a damaged segment; keep it until the partition is in sync with another broker, or you have read it with ottla dump-log", "file", path)
 	l.flushing.dirChanges++
 	return l.syncDir()

@@ -204,7 +204,7 @@ func (d *dump) file(name string) error {
 
 // kindOf returns a file's extension, and ".log" for a saved copy of records.
 func kindOf(name string) string {
-	isSaved := slices.Contains([]string{layout.SavedSuffix, layout.UnverifiedSuffix, layout.AsideSuffix}, filepath.Ext(name))
+	isSaved := layout.IsKeptFile(name)
 	if isSaved && strings.Contains(filepath.Base(name), ".log.") {
 		return ".log"
 	}

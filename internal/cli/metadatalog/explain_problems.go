@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/health"
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
@@ -61,6 +62,7 @@ func newExplainProblems(s *command.Streams) *cobra.Command {
 			}
 			survey.IsVerbose = true
 			survey.Report(cmd).Print(s.Out)
+			printOtherKept(s, survey)
 			printReporters(s, survey)
 			if survey.IsBlind() {
 				return command.Exit(1)
@@ -69,6 +71,18 @@ func newExplainProblems(s *command.Streams) *cobra.Command {
 		},
 	}
 	return command.Declare(cmd, command.Prints)
+}
+
+// printOtherKept lists the kept records that no finding covers.
+func printOtherKept(s *command.Streams, survey *health.Survey) {
+	reports := survey.Reports()
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		for _, k := range reports[node].Kept {
+			if !reports[node].Has(k.Condition) {
+				fmt.Fprintf(s.Out, "Node %d: %s.\n", node, command.Printable(diagnosis.DescribeKept(k, reports[node].Time)))
+			}
+		}
+	}
 }
 
 // printReporters says whose conditions the findings cover.

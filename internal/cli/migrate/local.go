@@ -113,7 +113,7 @@ func (c *checker) checkDirectories() {
 			c.add(block, "%s would be offline: %v", d.Path, d.Err)
 		}
 		entries, _ := fsys.ReadDir(d.Path) // d.Err covers an unreadable directory
-		c.addList(warn, "stray logs in "+d.Path+", which keep their records and their space until you remove them", layout.Strays(entries))
+		c.addList(warn, "stray logs in "+d.Path+", which keep their records and their space until retention or you remove them", layout.Strays(entries))
 	}
 }
 

@@ -84,6 +84,12 @@ func (o *Observation) nodeFinding(node int32, report *condition.Report, conditio
 	if first.Topic == "" && first.Directory != "" {
 		f.Next = describeLogDirs(node)
 	}
+	if kept := o.keptEvidence(report, first.Kind); len(kept) > 0 {
+		f.Evidence = append(f.Evidence, kept...)
+		if first.Topic == "" && !o.IsVerbose {
+			f.Next = []string{"explain", "problems"}
+		}
+	}
 	isDisk := first.Kind == condition.DiskFull || first.Kind == condition.DiskStalled
 	hasPartitions := slices.ContainsFunc(conditions, func(c condition.Condition) bool { return !report.IsMetadataOnly(c.Directory) })
 	switch {

@@ -27,6 +27,11 @@ var volumes = define("volumes", func(i *Inspector, _ context.Context, _ struct{}
 	return i.n.Volumes(), nil
 })
 
+// keptMetadata is a query for the same reason.
+var keptMetadata = define("kept-metadata", func(i *Inspector, _ context.Context, _ struct{}) ([]condition.Kept, error) {
+	return i.n.KeptMetadata()
+})
+
 // report describes this node, apart from its clients, whatever a reader may see.
 func (i *Inspector) report(ctx context.Context) condition.Report {
 	n := i.n
@@ -34,11 +39,15 @@ func (i *Inspector) report(ctx context.Context) condition.Report {
 	r.Time, r.Setbacks = n.Env().Now(), n.Conditions().Setbacks()
 	r.Identity, r.Certificates = n.Identity(), n.Certificates()
 	r.Unwritable = n.Unwritable()
+	kept := n.Logs().Kept()
 	if !n.DiskStalled() {
 		ctx, cancel := context.WithTimeout(ctx, Timeout/5)
 		defer cancel()
 		r.Volumes, _ = volumes.local(ctx, i, struct{}{}) // a survey says that they are missing
+		ofMetadata, _ := keptMetadata.local(ctx, i, struct{}{})
+		kept = append(kept, ofMetadata...)
 	}
+	r.SetKept(kept)
 	return r
 }
 
@@ -107,6 +116,7 @@ func (i *Inspector) visibleReport(access *rpc.Context, r condition.Report, clien
 			r.Conditions[k].Detail = mirror.HiddenProblems
 		}
 	}
+	r.Kept = slices.DeleteFunc(slices.Clone(r.Kept), func(k condition.Kept) bool { return isHidden(k.Topic) })
 	r.Unwritable = maps.Clone(r.Unwritable)
 	maps.DeleteFunc(r.Unwritable, func(topic string, _ []int32) bool { return isHidden(topic) })
 	r.Clients = visibleClients(access, clients)

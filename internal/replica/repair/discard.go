@@ -42,7 +42,7 @@ func (j *job) discard(fillable, substituted []scrub.Hole) {
 // saveDiscarded keeps the bytes that the rebuild leaves out, beside the segment.
 func (j *job) saveDiscarded() error {
 	for _, h := range j.discarded {
-		path, err := j.report.SaveHole(j.m.Env.FS(), h)
+		path, err := j.saveHole(h)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (j *job) saveDiscarded() error {
 			"partition", j.partition.Name(), "fromOffset", h.From, "toOffset", h.To-1, "savedTo", path, "setting", discardSetting)
 	}
 	for _, h := range j.substituted {
-		path, err := j.report.SaveHole(j.m.Env.FS(), h)
+		path, err := j.saveHole(h)
 		if err == nil {
 			err = j.log.CompactAgainFrom(h.From)
 		}
@@ -61,4 +61,11 @@ func (j *job) saveDiscarded() error {
 			"partition", j.partition.Name(), "fromOffset", h.From, "toOffset", h.To-1, "savedTo", path, "setting", discardSetting)
 	}
 	return nil
+}
+
+func (j *job) saveHole(h scrub.Hole) (path string, err error) {
+	if path, err = j.report.SaveHole(j.m.Env.FS(), h); err == nil {
+		j.log.NoteKeptFile(path)
+	}
+	return path, err
 }

@@ -13,7 +13,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -32,13 +31,10 @@ type Cause string
 
 const (
 	// Failback marks the records that a mirror's new source lacks.
-	Failback Cause = "unmirrored."
+	Failback Cause = layout.UnmirroredPrefix
 	// Truncation marks the records that a follower's leader lacks.
-	Truncation Cause = "truncated."
+	Truncation Cause = layout.TruncatedPrefix
 )
-
-// Names reports whether a stray log's directory name is that of a copy with this cause.
-func (c Cause) Names(stray string) bool { return strings.HasPrefix(stray, string(c)) }
 
 const (
 	// fileBytes keeps each file within the size of a segment.
@@ -97,7 +93,7 @@ func (c *Copy) save(dir string) (err error) {
 		c.Env.Logger().Warn("The records to set aside are damaged, so their segments are copied whole", "partition", c.Log.TopicPartition(), "error", err)
 		err = c.saveSegments(dir)
 	}
-	if err == nil && c.Cause == Truncation { // with its topic's id, the copy goes when that topic is deleted
+	if err == nil && c.Cause == Truncation { // with its topic's id, the copy goes by that topic's retention, or with it
 		err = checkpoint.WritePartitionMetadata(fsys, dir, c.Log.TopicID())
 	}
 	return errors.Join(err, fsys.SyncDir(dir))

@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/kept"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/space"
 )
@@ -119,6 +120,10 @@ func (c *checker) note(path string, position int64, format string, args ...any) 
 	c.opts.Found(Finding{path, position, fmt.Sprintf(format, args...), true})
 }
 
+func (c *checker) noteKept(path string, kind kept.Kind) {
+	c.note(path, -1, "is not served, and has %s", kind.Reason())
+}
+
 // problemIfClean reports a finding that is a problem after a clean shutdown, and harmless after a
 // crash.
 func (c *checker) problemIfClean(path string, position int64, format string, args ...any) {
@@ -156,6 +161,10 @@ func (c *checker) checkTopFile(name string) {
 			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
 	case layout.LockFile, space.BallastFile:
+	case layout.KeptRecordsFile:
+		if _, err := kept.ReadTimes(c.fsys, c.dir); err != nil {
+			c.note(path, -1, "is unreadable, so the next start counts the age of kept records from then: %v", err)
+		}
 	case layout.JournalFile:
 		c.checkJournal(path)
 	case layout.RecoveryPointCheckpoint, layout.HighWatermarkCheckpoint, layout.LogStartCheckpoint, layout.CleanerCheckpoint:
@@ -220,7 +229,7 @@ func (c *checker) checkSubdir(path string) {
 		c.note(path, -1, "is a deleted log that is about to be removed")
 		return
 	case strings.HasSuffix(name, layout.StrayDirSuffix):
-		c.note(path, -1, "is a stray log that is no longer used")
+		c.noteKept(path, kept.NameStray(c.fsys, path).Kind)
 		return
 	}
 	tp, future, ok := layout.ParseLogDir(name)

@@ -2,6 +2,8 @@ package layout
 
 import (
 	"io/fs"
+	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -13,4 +15,18 @@ func Strays(entries []fs.DirEntry) (names []string) {
 		}
 	}
 	return names
+}
+
+// The names of some stray logs begin with their cause.
+const (
+	TruncatedPrefix  = "truncated."  // records that a follower's leader lacks
+	UnmirroredPrefix = "unmirrored." // records that a mirror's new source lacks
+)
+
+// KeptRecordsFile is in a log directory that has kept records, and says since when each is kept. Kafka ignores it.
+const KeptRecordsFile = "ottla-kept-records"
+
+// IsKeptFile reports whether a file has records that a node keeps for the operator, and does not serve.
+func IsKeptFile(name string) bool {
+	return slices.Contains([]string{AsideSuffix, SavedSuffix, UnverifiedSuffix}, filepath.Ext(name))
 }

@@ -1,24 +1,18 @@
 package logdir
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/aside"
-	"github.com/ottla-io/ottla/internal/storage/layout"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Recovery sets aside the segments behind a hole. They go once the log holds their batches again, or with their
-// topic. Until then a condition names them, and they outlast a log that moves or is copied again.
+// Recovery sets aside the segments behind a hole. They go once the log holds their batches again, unless package
+// kept has ended them earlier. Until then a condition names them.
 
 // asideCheckInterval is how often the Manager looks at such segments, while there are any.
 const asideCheckInterval = 5 * time.Second
@@ -100,6 +94,9 @@ func (m *Manager) settleAside(watched *asideLog) (isDone bool) {
 	for _, s := range watched.segments {
 		wasKept := s.State == aside.Kept
 		s.Settle(m.fsys, watched.log)
+		if s.State == aside.Gone {
+			m.kept.Note(s.Path, "")
+		}
 		if s.State == aside.Kept && !wasKept {
 			m.env.Logger().Warn("Keeping a segment that was set aside; read it with ottla dump-log, produce again what is needed, and remove it",
 				"partition", tp, "file", s.Path, "reason", s.Reason)
@@ -120,52 +117,4 @@ func (a *asideLog) describe() string {
 		s, why = a.segments[i], a.segments[i].Reason
 	}
 	return fmt.Sprintf("segments: %d, such as %s: %s", len(a.segments), s.Path, why)
-}
-
-// DeleteAsideSegments deletes the segments that recovery has set aside in a log of a deleted topic. Call it before Delete.
-func (m *Manager) DeleteAsideSegments(tp storage.TopicPartition, topicID uuid.UUID) {
-	for _, e := range []*entry{m.entry(tp), m.find(tp, futureLog)} {
-		if e == nil || e.log.TopicID() != topicID {
-			continue
-		}
-		for _, path := range e.log.SegmentsSetAside() {
-			if err := aside.Remove(m.fsys, path); err != nil {
-				m.env.Logger().Warn("Cannot remove a segment of a deleted topic; it will stay in a stray log", "file", path, "error", err)
-			}
-		}
-	}
-}
-
-// spareAsideSegments turns the directory of a deleted log into a stray log if it has such segments, and
-// removes only the log's own files. It reports whether it has done so.
-func (m *Manager) spareAsideSegments(path string) (isSpared bool, err error) {
-	files, err := m.fsys.ReadDir(path)
-	isAside := func(f fs.DirEntry) bool { return strings.HasSuffix(f.Name(), layout.AsideSuffix) }
-	if err != nil || !slices.ContainsFunc(files, isAside) {
-		return false, err
-	}
-	for _, f := range files {
-		if isAside(f) || f.Name() == layout.PartitionMetadataFile {
-			continue
-		}
-		if err := m.fsys.RemoveAll(filepath.Join(path, f.Name())); err != nil {
-			return false, err
-		}
-	}
-	m.env.Go("keep-aside-segments", func() { m.keepAsStray(path) }) // the caller may be a write that lacks space
-	return true, nil
-}
-
-func (m *Manager) keepAsStray(path string) {
-	stray := strings.TrimSuffix(path, layout.DeleteDirSuffix) + layout.StrayDirSuffix
-	defer m.strays.noteRename(stray)
-	if err := errors.Join(m.fsys.Rename(path, stray), m.fsys.SyncDir(filepath.Dir(path))); err != nil {
-		m.env.Logger().Warn("Cannot rename a directory with segments that were set aside; the next start will retry", "dir", path, "error", err)
-		return
-	}
-	m.env.Logger().Warn("Keeping the segments that were set aside in a log that has moved or was replaced; "+
-		"read them with ottla dump-log, produce again what is needed, and remove the directory", "dir", stray)
-	if m.opts.OnStray != nil {
-		m.opts.OnStray()
-	}
 }

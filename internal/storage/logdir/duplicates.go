@@ -43,6 +43,7 @@ func (m *Manager) resolveDuplicates(
 			}
 			m.events.log(strayRenamed, tp, reason, "dir", path)
 			errs = append(errs, e.log.MoveTo(path))
+			m.noteRename(path, reason)
 			if current != nil {
 				m.warnOfSecondLog(current.log, e.log)
 			}

@@ -83,6 +83,7 @@ func (m *Manager) deleteOldSegments() {
 			(*notify)(e.log.TopicPartition())
 		}
 	}
+	m.kept.ApplyRetention()
 }
 
 // OnRetention registers fn, which is called without locks whenever retention has raised a log's

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/kept"
 	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/recent"
@@ -29,7 +30,7 @@ import (
 // ManagerOptions holds a node's log directories and the intervals of their periodic tasks.
 type ManagerOptions struct {
 	Directories []DirectoryOptions
-	// Settings returns the settings with which to load a topic's logs. They hold only the node's
+	// Settings returns a topic's settings. While the logs are loaded, they hold only the node's
 	// defaults, because the metadata is not known yet.
 	Settings func(topic string) config.Topic
 
@@ -52,9 +53,8 @@ type ManagerOptions struct {
 	Space       *space.Monitor
 	CheckStarts bool // ottla.deletion.guard.enable
 	Conditions  *condition.Set
-	// OnStray, which may be nil, is called in a job when a log or segments that were set aside, or an unfinished
-	// copy, have become a stray log.
-	OnStray func()
+	// TopicName, which may be nil, returns the name of the topic with an id. ok is false if the metadata lacks it.
+	TopicName func(id uuid.UUID) (name string, ok bool)
 	// SettingsCurrent, which may be nil, reports whether the logs have the settings that the cluster
 	// has committed. It is called from any goroutine, and must not block.
 	SettingsCurrent func() bool
@@ -111,7 +111,7 @@ type Manager struct {
 
 	recent recent.Pool
 	aside  asideWatch
-	strays strayListing
+	kept   *kept.Keeper
 	// Stalls measures how long appends wait for each directory.
 	Stalls *stall.Monitor
 	// JournalStats counts the work of the directories' journals.
@@ -181,6 +181,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
 		setAside: map[setAsideKey]setAsideLog{},
 	}
+	m.kept = kept.NewKeeper(e, keptHost{m}, o.Conditions)
 	m.setDynamic(o)
 	usable := 0
 	for _, d := range o.Directories {
@@ -248,6 +249,7 @@ func (m *Manager) Abandon() {
 // stop prevents new logs and new periodic work.
 func (m *Manager) stop() {
 	m.Stalls.Close()
+	m.kept.Stop()
 	m.changesMu.Lock()
 	defer m.changesMu.Unlock()
 	m.mu.Lock()

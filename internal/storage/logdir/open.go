@@ -190,6 +190,7 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.Recent = &m.recent
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
+	o.OnKeptFile = func(path string) { m.kept.Note(path, "") }
 	o.Space = m.opts.Space.Volume(dir.Path)
 	o.CheckStart = m.opts.CheckStarts
 	if _, future, ok := layout.ParseLogDir(filepath.Base(o.Dir)); ok && !future { // the log counts in elections
@@ -233,6 +234,9 @@ func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 		return nil
 	}
 	m.mu.Unlock()
+	if l.HasKeptFiles() {
+		m.kept.Note(l.Dir(), "")
+	}
 	if other != nil {
 		err = fmt.Errorf("%w of %s in %s and %s, left by a crash during a move",
 			errDuplicate, l.TopicPartition(), other.log.Dir(), l.Dir())

@@ -133,6 +133,7 @@ func (m *Manager) RestoreSetAside(tp storage.TopicPartition, keepCopy bool, reas
 	if err := m.retire(unfinished, suffix, reason); err != nil {
 		return failed(unfinished.dir, err)
 	}
+	defer m.kept.Note(old.path, "")
 	l, err := m.reinstate(old)
 	if err != nil {
 		return failed(old.dir, err)

@@ -6,12 +6,11 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
-	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/kept"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -53,18 +52,6 @@ func (m *Manager) HasSpaceToStartOver(l *storage.Log, copyBytes int64) bool {
 	return m.opts.Space.Volume(dir).HasRoomFor(copyBytes)
 }
 
-// IsSetAside reports whether a *-stray directory is a log that StartOver has set aside.
-func (m *Manager) IsSetAside(name string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, l := range m.setAside {
-		if filepath.Base(l.path) == name {
-			return true
-		}
-	}
-	return false
-}
-
 // StartOver replaces a partition's log by an empty one in the same log directory, and returns the
 // new log. It sets the old log aside until DeleteSetAside. If a log is already set aside, that one
 // stays, and the unfinished copy is deleted instead. The caller must ensure that the log is not in
@@ -98,7 +85,7 @@ func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 		return m.retire(e, layout.DeleteDirSuffix, reason)
 	}
 	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, topicID, layout.StrayDirSuffix))
-	defer m.strays.noteRename(path)
+	defer m.noteRename(path, reason)
 	if err := e.log.Close(); err != nil {
 		return err
 	}
@@ -116,12 +103,12 @@ func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 func (m *Manager) retire(e *entry, suffix, reason string) error {
 	tp := e.log.TopicPartition()
 	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix))
-	defer m.strays.noteRename(path)
+	defer m.noteRename(path, reason)
 	if err := e.log.MoveTo(path); err != nil {
 		return err
 	}
 	if suffix == layout.StrayDirSuffix {
-		m.reportStray(tp, path, reason)
+		m.events.log(strayRenamed, tp, reason, "dir", path)
 		return nil
 	}
 	m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
@@ -138,29 +125,22 @@ func (m *Manager) HasSetAside(topicID uuid.UUID, partition int32) bool {
 
 // DeleteSetAside deletes the log that StartOver has set aside, if there is one.
 func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
-	if path := m.releaseSetAside(tp, topicID, layout.DeleteDirSuffix); path != "" {
+	if path := m.releaseSetAside(tp, topicID, layout.DeleteDirSuffix, reason); path != "" {
 		m.events.log(logDeleted, tp, reason, "dir", path)
 		m.removeLater(path)
 	}
 }
 
-// KeepSetAside turns the log that StartOver has set aside into a stray log, which goes only with its topic.
+// KeepSetAside turns the log that StartOver has set aside into a stray log.
 func (m *Manager) KeepSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
-	if path := m.releaseSetAside(tp, topicID, layout.StrayDirSuffix); path != "" {
-		m.reportStray(tp, path, reason)
-	}
-}
-
-func (m *Manager) reportStray(tp storage.TopicPartition, path, reason string) {
-	m.events.log(strayRenamed, tp, reason, "dir", path)
-	if m.opts.OnStray != nil {
-		m.env.Go("find stray logs", m.opts.OnStray)
+	if path := m.releaseSetAside(tp, topicID, layout.StrayDirSuffix, reason); path != "" {
+		m.events.log(strayRenamed, tp, reason, "dir", path)
 	}
 }
 
 // releaseSetAside forgets a log that is set aside, and durably renames it with the given suffix. It
 // returns the new path, or "" if there is no such log or its directory has failed.
-func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, suffix string) string {
+func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, suffix, reason string) string {
 	old := m.takeSetAside(tp, topicID)
 	if old.path == "" {
 		return ""
@@ -170,7 +150,7 @@ func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, 
 	}
 	name := layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix)
 	path := filepath.Join(old.dir.Path, name)
-	defer m.strays.noteRename(path)
+	defer m.kept.Note(path, reason)
 	if err := errors.Join(m.fsys.Rename(old.path, path), m.fsys.SyncDir(old.dir.Path)); err != nil {
 		m.fail(old.dir, err)
 		return ""
@@ -187,35 +167,32 @@ func (m *Manager) takeSetAside(tp storage.TopicPartition, topicID uuid.UUID) set
 	return old
 }
 
-// warnOfOrphanedSetAside warns of the logs that were set aside for a partition which no longer has a
-// log here. They stay on disk like any other stray log.
-func (m *Manager) warnOfOrphanedSetAside() {
+// keepOrphanedSetAside turns the logs that were set aside into stray logs, if the broker no longer hosts their
+// partitions. keep is the argument of RenameStrays.
+func (m *Manager) keepOrphanedSetAside(keep func(storage.TopicPartition, uuid.UUID) bool) {
 	m.mu.Lock()
-	orphans := maps.Clone(m.setAside)
+	logs := slices.SortedFunc(maps.Values(m.setAside), func(a, b setAsideLog) int { return strings.Compare(a.path, b.path) })
 	m.mu.Unlock()
-	if len(orphans) == 0 {
-		return
-	}
-	for _, e := range m.all() {
-		delete(orphans, setAsideKey{e.log.TopicID(), e.log.TopicPartition().Partition})
-	}
-	for _, l := range slices.SortedFunc(maps.Values(orphans), func(a, b setAsideLog) int { return strings.Compare(a.path, b.path) }) {
-		m.env.Logger().Warn("A log that was set aside has no successor; remove it only if its topic was deleted on purpose, or other brokers have the partition in sync", "dir", l.path)
+	for _, l := range logs {
+		item := kept.NameStray(m.fsys, l.path)
+		if name, ok := m.topicName(item.TopicID); ok {
+			item.Partition.Topic = name // the directory may have only its start
+		}
+		if item.Kind == kept.OldLog && !keep(item.Partition, item.TopicID) {
+			m.KeepSetAside(item.Partition, item.TopicID, reasonUnassigned)
+		}
 	}
 }
 
 // loadSetAside reports whether a *-stray directory is a log that StartOver has set aside, and
 // registers it if so.
 func (m *Manager) loadSetAside(path string) bool {
-	topicID, err := checkpoint.ReadPartitionMetadata(m.fsys, path)
-	name, found := strings.CutSuffix(path, fmt.Sprintf(".%x%s", topicID[:], layout.StrayDirSuffix))
-	partition, parseErr := strconv.ParseInt(name[strings.LastIndexByte(name, '-')+1:], 10, 32)
-	if !found || errors.Join(err, parseErr) != nil {
+	item := kept.NameStray(m.fsys, path)
+	if item.Kind != kept.OldLog {
 		return false
 	}
-	d := m.dirs[slices.IndexFunc(m.dirs, func(d *directory) bool { return filepath.Clean(d.Path) == filepath.Dir(path) })]
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setAside[setAsideKey{topicID, int32(partition)}] = setAsideLog{path: path, dir: d}
+	m.setAside[setAsideKey{item.TopicID, item.Partition.Partition}] = setAsideLog{path: path, dir: m.directoryAt(filepath.Dir(path))}
 	return true
 }
