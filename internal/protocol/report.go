@@ -70,39 +70,28 @@ type PartitionID struct {
 type ReportedLog struct {
 	PartitionID
 	// LeaderEpoch is the partition's leader epoch. The log cannot change before the next one.
-	LeaderEpoch int32
-	// LastEpoch is the leader epoch of the last record, or -1. LastEpochStart is the offset of the
-	// first record of that epoch. They are for controllers that do not read Epochs.
-	LastEpoch                                int32
-	LastEpochStart, EndOffset, HighWatermark int64
+	LeaderEpoch              int32
+	EndOffset, HighWatermark int64
 	// Replaced is set if the replica used to be in a log directory that the broker no longer has.
 	Replaced bool
-	// StartOffset and Epochs travel in a tagged field, and are zero if the broker does not send it.
+	// StartOffset and Epochs travel in a tagged field.
 	// Epochs begins with the epoch of the last committed record. The last one may have no records.
 	StartOffset int64
 	Epochs      []ReportedEpoch
-	// These travel in another tagged field. WasInSyncWhileEmpty tells an empty follower from an emptied disk.
-	Start               StartEvidence
-	WasInSyncWhileEmpty bool
+	// These travel in another tagged field. IsStartConfirmed is set if a deletion has moved the start offset, and not if
+	// the log may have lost its first segments. WasInSyncWhileEmpty tells an empty follower from an emptied disk.
+	IsStartConfirmed, WasInSyncWhileEmpty bool
 }
 
-// StartEvidence says what a broker knows about a log's start offset.
-type StartEvidence int8
-
-const (
-	// StartUnreported comes from a release that neither confirms deletions nor repeats them.
-	StartUnreported StartEvidence = iota
-	// StartUnconfirmed is the start of a log that may have lost its first segments.
-	StartUnconfirmed
-	// StartConfirmed is a start that a deletion has set.
-	StartConfirmed
-)
-
-// startEvidenceTag is the tagged field of a ReportRequest that has one byte for each log: its StartEvidence,
+// startEvidenceTag is the tagged field of a ReportRequest that has one byte for each log: one of the first two values,
 // and wasInSyncBit.
 const startEvidenceTag = 20371
 
-const wasInSyncBit = 0x10
+const (
+	startUnconfirmed = 1
+	startConfirmed   = 2
+	wasInSyncBit     = 0x10
+)
 
 // ReportedEpoch is a leader epoch of a log, and the offset at which it starts.
 type ReportedEpoch struct {
@@ -141,8 +130,8 @@ func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
 	encodeList(&e, m.Logs, func(l ReportedLog) {
 		partition(l.PartitionID)
 		e.Int32(l.LeaderEpoch)
-		e.Int32(l.LastEpoch)
-		e.Int64(l.LastEpochStart)
+		e.Int32(-1) // two unused fields
+		e.Int64(0)
 		e.Int64(l.EndOffset)
 		e.Int64(l.HighWatermark)
 		e.Bool(l.Replaced)
@@ -169,7 +158,10 @@ func (m *ReportRequest) startEvidenceTags() []wire.Tag {
 	}
 	value := make([]byte, len(m.Logs))
 	for i, l := range m.Logs {
-		value[i] = byte(l.Start)
+		value[i] = startUnconfirmed
+		if l.IsStartConfirmed {
+			value[i] = startConfirmed
+		}
 		if l.WasInSyncWhileEmpty {
 			value[i] |= wasInSyncBit
 		}
@@ -180,7 +172,7 @@ func (m *ReportRequest) startEvidenceTags() []wire.Tag {
 func (m *ReportRequest) decodeStartEvidence(d *wire.Decoder) (ok bool) {
 	for i := range m.Logs {
 		value := d.Int8()
-		m.Logs[i].Start = StartEvidence(value &^ wasInSyncBit)
+		m.Logs[i].IsStartConfirmed = value&^wasInSyncBit == startConfirmed
 		m.Logs[i].WasInSyncWhileEmpty = value&wasInSyncBit != 0
 	}
 	return !d.Failed()
@@ -199,10 +191,13 @@ func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
 	partition := func() PartitionID { return PartitionID{d.UUID(), d.Int32()} }
 	h.HandOvers = decodeList(d, partitionBytes, partition)
 	m.Logs = decodeList(d, logBytes, func() ReportedLog {
-		return ReportedLog{
-			PartitionID: partition(), LeaderEpoch: d.Int32(), LastEpoch: d.Int32(), LastEpochStart: d.Int64(),
-			EndOffset: d.Int64(), HighWatermark: d.Int64(), Replaced: d.Bool(),
-		}
+		l := ReportedLog{PartitionID: partition(), LeaderEpoch: d.Int32()}
+		d.Int32() // two unused fields
+		d.Int64()
+		l.EndOffset = d.Int64()
+		l.HighWatermark = d.Int64()
+		l.Replaced = d.Bool()
+		return l
 	})
 	tags := d.KeepTags()
 	h.Released = taggedHandovers(tags)

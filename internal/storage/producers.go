@@ -48,13 +48,6 @@ func (l *Log) OpenTransactions() []Producer {
 	return l.producers.state.InTransactions()
 }
 
-// LatestProducers returns up to count producers without an open transaction, from the latest write on.
-func (l *Log) LatestProducers(count int) []Producer {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.producers.state.Latest(count)
-}
-
 // ProducerIdleFor returns how long ago a producer's last record has arrived, at least. It returns 0 if that is unknown.
 func (l *Log) ProducerIdleFor(id int64) time.Duration {
 	l.mu.Lock()

@@ -156,7 +156,7 @@ func (m *Manager) sendHeartbeat() {
 
 // noteController takes from a heartbeat's response what the active controller makes of this broker's file.
 func (m *Manager) noteController(r *protocol.BrokerHeartbeatResponse) {
-	// Kafka's controllers and those of earlier releases register a broker without its file. A second registration
+	// Kafka's controllers register a broker without its file. A second registration
 	// of the same process keeps the broker's epoch and its partitions.
 	if r.WantsFile() && m.state == Running {
 		m.registered = false

@@ -166,21 +166,14 @@ func (p *publisher) noteInSync(id protocol.PartitionID) {
 // describeLog returns the offsets and leader epochs of a log.
 func describeLog(log replica.Log) protocol.ReportedLog {
 	extent := log.Extent()
-	l := protocol.ReportedLog{LastEpoch: -1, StartOffset: extent.Start, EndOffset: extent.End, HighWatermark: log.HighWatermark()}
+	l := protocol.ReportedLog{StartOffset: extent.Start, EndOffset: extent.End, HighWatermark: log.HighWatermark()}
 	l.WasInSyncWhileEmpty = log.WasInSyncWhileEmpty()
-	l.Start = protocol.StartUnconfirmed
-	if log.IsStartConfirmed() {
-		l.Start = protocol.StartConfirmed
-	}
+	l.IsStartConfirmed = log.IsStartConfirmed()
 	for _, e := range extent.Epochs[max(len(extent.Epochs)-maxEpochsPerLog, 0):] {
 		if e.Start < l.HighWatermark {
 			l.Epochs = l.Epochs[:0]
 		}
 		l.Epochs = append(l.Epochs, protocol.ReportedEpoch(e))
-		// The latest epoch may have no record. It counts as the last one only in an emptied log.
-		if e.Start < extent.End || extent.Start == extent.End && extent.End > 0 {
-			l.LastEpoch, l.LastEpochStart = e.Epoch, e.Start
-		}
 	}
 	return l
 }

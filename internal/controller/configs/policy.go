@@ -48,7 +48,7 @@ func outlivesReplace(res Resource, key string) bool {
 }
 
 // validatePolicySetting checks a new value of one of the policy's own settings. No broker has checked
-// a request that was sent to a controller, or that Kafka or an earlier release has forwarded.
+// a request that was sent to a controller, or that Kafka has forwarded.
 func validatePolicySetting(r *metadata.ConfigRecord) error {
 	if r.ResourceType != Broker || r.Value == nil {
 		return nil

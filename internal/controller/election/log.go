@@ -23,8 +23,6 @@ type Log struct {
 	// IsStartConfirmed is set if a deletion has moved StartOffset there. It is not set if the log
 	// merely begins there, as it would after the loss of its first segments.
 	IsStartConfirmed bool
-	// RepeatsDeletions is set if the broker's release acts on a registration.Deletion.
-	RepeatsDeletions bool
 	// WasInSyncWhileEmpty is set if the log has been in the ISR without any record or epoch.
 	WasInSyncWhileEmpty bool
 }

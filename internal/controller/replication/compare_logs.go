@@ -102,18 +102,14 @@ func (m *Manager) AddLogReports(broker cluster.Incarnation, logs []protocol.Repo
 	return records
 }
 
-// electionLog converts a report. A broker that sends no list of epochs still names the last one.
+// electionLog converts a report.
 func electionLog(l protocol.ReportedLog) election.Log {
 	log := election.Log{
 		StartOffset: l.StartOffset, EndOffset: l.EndOffset, HighWatermark: l.HighWatermark, Replaced: l.Replaced,
-		IsStartConfirmed: l.Start == protocol.StartConfirmed, RepeatsDeletions: l.Start != protocol.StartUnreported,
-		WasInSyncWhileEmpty: l.WasInSyncWhileEmpty,
+		IsStartConfirmed: l.IsStartConfirmed, WasInSyncWhileEmpty: l.WasInSyncWhileEmpty,
 	}
 	for _, e := range l.Epochs {
 		log.Epochs = append(log.Epochs, election.Epoch(e))
-	}
-	if len(l.Epochs) == 0 && l.LastEpoch >= 0 {
-		log.Epochs = []election.Epoch{{Epoch: l.LastEpoch, Start: l.LastEpochStart}}
 	}
 	return log
 }
@@ -229,20 +225,20 @@ func (m *Manager) undeletedBy(r *metadata.PartitionChangeRecord, tp topicPartiti
 	if lastLog == nil || nextLog == nil || nextLog.StartOffset >= min(lastLog.StartOffset, nextLog.EndOffset) {
 		return 0
 	}
-	if nextLog.RepeatsDeletions && registration.DeletionIn(r).Offset >= lastLog.StartOffset {
+	if registration.DeletionIn(r).Offset >= lastLog.StartOffset {
 		return 0
 	}
 	return min(lastLog.StartOffset, nextLog.EndOffset) // new records get the offsets from the log end on
 }
 
 // logUndeleted warns of elections that may have made deleted records readable again: the last leader's
-// log start offset is unconfirmed and may come from damage, or the new leader's release cannot repeat a deletion.
+// log start offset is unconfirmed and may come from damage.
 func (m *Manager) logUndeleted(partitions []string, offsets []int64) {
 	for len(partitions) > 0 { // the operator needs every offset
 		n := min(len(partitions), logattr.MaxItems)
 		m.logger.Warn("Elected replicas that still have deleted records, or records that the last leader has lost; "+
 			"if you had deleted them, run delete-records with these offsets",
-			"reason", "the last leader's log starts later, and no deletion is confirmed or a broker is too old to repeat it", "count", n,
+			"reason", "the last leader's log starts later, and no deletion is confirmed", "count", n,
 			"partitions", logattr.List(partitions[:n]), "offsets", logattr.List(offsets[:n]))
 		partitions, offsets = partitions[n:], offsets[n:]
 	}

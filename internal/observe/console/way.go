@@ -83,7 +83,7 @@ func (w *way) Groups(ctx context.Context, broker diagnosis.Node, query condition
 	r := w.r
 	key := fmt.Sprintf("%d %q %s", broker.ID, r.viewer.Principal, r.access.ClientHost()) // ACLs look at the principal and the host
 	reply := r.c.applications.groups.get(key, func() inspect.Reply[condition.GroupSurvey] {
-		groups, err := inspect.Progress.Ask(ctx, r.node, broker.ID, inspect.ProgressOf{Viewer: r.viewer, Silent: query.Silent, WantsFacts: true})
+		groups, err := inspect.Progress.Ask(ctx, r.node, broker.ID, inspect.ProgressOf{Viewer: r.viewer, Silent: query.Silent})
 		return inspect.Reply[condition.GroupSurvey]{Value: groups, Err: err}
 	})
 	return reply.Value, reply.Err

@@ -94,7 +94,7 @@ func (d *groupDescriber) offsets(ctx context.Context) error {
 func (d *groupDescriber) groupProgress(ctx context.Context) *condition.GroupProgress {
 	ctx, cancel := context.WithTimeout(ctx, Timeout*6/10) // the page is useful without it
 	defer cancel()
-	survey, err := Progress.local(ctx, d.Inspector, ProgressOf{Viewer: d.Viewer, ID: d.ID, WantsFacts: true})
+	survey, err := Progress.local(ctx, d.Inspector, ProgressOf{Viewer: d.Viewer, ID: d.ID})
 	if err != nil || len(survey.Groups) == 0 {
 		return nil
 	}

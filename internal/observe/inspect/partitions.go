@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"slices"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -15,46 +14,36 @@ var Topics = defineOnBroker("topics", (*Inspector).topics)
 type TopicUsage struct {
 	Size int64
 	Logs int // the replicas that Size includes
-	// The consoles of earlier releases derive their rates from these totals, which only named topics have.
-	BytesIn, BytesOut int64 `json:",omitempty"`
 }
 
 func (i *Inspector) topics(_ context.Context, names []string) (map[string]TopicUsage, error) {
 	usage, topics := map[string]TopicUsage{}, i.n.Image().Topics
 	if len(names) == 0 {
 		for t := range topics.All() {
-			if u, _ := i.sizeOf(t); u.Logs > 0 {
+			if u := i.sizeOf(t); u.Logs > 0 {
 				usage[t.Name] = u
 			}
 		}
 	}
 	for _, name := range firstPage(names) {
-		t := topics.ByName(name)
-		if t == nil {
-			continue
+		if t := topics.ByName(name); t != nil {
+			usage[name] = i.sizeOf(t)
 		}
-		u, traffic := i.sizeOf(t)
-		if traffic != nil {
-			u.BytesIn = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesIn.Load() })
-			u.BytesOut = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesOut.Load() })
-		}
-		usage[name] = u
 	}
 	return usage, nil
 }
 
-func (i *Inspector) sizeOf(t *image.Topic) (u TopicUsage, traffic *replica.TopicTraffic) {
+func (i *Inspector) sizeOf(t *image.Topic) (u TopicUsage) {
 	for index, state := range t.Partitions {
 		if !state.HasReplica(i.n.ID()) {
 			continue
 		}
-		if p, log := i.replica(t.Name, int32(index)); log != nil {
+		if _, log := i.replica(t.Name, int32(index)); log != nil {
 			u.Size += log.Size()
 			u.Logs++
-			traffic = p.Traffic()
 		}
 	}
-	return u, traffic
+	return u
 }
 
 // Extents describes the logs that a broker leads among some partitions, by index.
@@ -120,9 +109,6 @@ type Replica struct {
 	Size int64
 	// Epochs are the latest leader epochs, newest first. Only a Range of one partition has them.
 	Epochs []Epoch
-	// Producers are those with an open transaction, then the most recent. Only leaders have them, and only the consoles of
-	// earlier releases read them.
-	Producers []replica.Producer
 }
 
 // Epoch is the offsets that were written in a leader epoch.
@@ -131,7 +117,7 @@ type Epoch struct {
 	Start, End int64
 }
 
-const maxEpochs, maxProducers = 12, 20
+const maxEpochs = 12
 
 func (i *Inspector) replicas(_ context.Context, of Range) (map[int32]*Replica, error) {
 	all := map[int32]*Replica{}
@@ -145,19 +131,12 @@ func (i *Inspector) replicas(_ context.Context, of Range) (map[int32]*Replica, e
 		if p.Describe(&r.Status, i.n.Env().Monotonic()); log == nil {
 			continue
 		}
-		if r.Size = log.Size(); r.Leads {
-			r.Producers = producers(log)
-		}
+		r.Size = log.Size()
 		if of.Count == 1 {
 			r.Epochs = epochs(log, r.LogStart, r.LogEnd)
 		}
 	}
 	return all, nil
-}
-
-func producers(log replica.Log) []replica.Producer {
-	all := slices.Concat(log.OpenTransactions(), log.LatestProducers(maxProducers))
-	return all[:min(len(all), maxProducers)]
 }
 
 // epochs walks back through the leader epoch cache: an epoch starts where the one before it ends.

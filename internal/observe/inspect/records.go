@@ -27,7 +27,7 @@ const (
 var Records = defineOnBroker("records", (*Inspector).records)
 
 // RecordRange selects the page that starts at Offset, or the last page if that is negative. With Before, it selects the
-// page that ends below that offset, and Offset is an estimate of its start for the nodes of earlier releases.
+// page that ends below that offset.
 type RecordRange struct {
 	Place
 	Before int64 `json:",omitempty"`

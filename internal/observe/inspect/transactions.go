@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -165,9 +164,3 @@ func (i *Inspector) transactionsOn(ctx context.Context, brokers []int32, by tran
 	}
 	return all
 }
-
-// The consoles of earlier releases take a failure of this query to mean that no partition is held back.
-var _ = defineOnBroker("held", func(i *Inspector, _ context.Context, v Viewer) ([]HeldPartition, error) {
-	readable := slices.DeleteFunc(i.heldPartitions(v), func(h HeldPartition) bool { return h.Producer == nil })
-	return HeldColumns.First(readable, "-behind", PageSize), nil
-})

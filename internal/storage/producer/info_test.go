@@ -7,19 +7,13 @@ import (
 	"time"
 )
 
-// compareSelections checks InTransactions and Latest against all producers, which are sorted by id.
+// compareSelections checks InTransactions against all producers, which are sorted by id.
 func compareSelections(t *testing.T, where string, p *State, all []Info) {
 	t.Helper()
 	open := slices.DeleteFunc(slices.Clone(all), func(i Info) bool { return i.TxnStart < 0 })
 	slices.SortFunc(open, func(a, b Info) int { return cmp.Compare(a.TxnStart, b.TxnStart) })
 	if got := p.InTransactions(); !slices.Equal(got, open) {
 		t.Fatalf("%s: in transactions\n got %+v\nwant %+v", where, got, open)
-	}
-	latest := slices.DeleteFunc(slices.Clone(all), func(i Info) bool { return i.TxnStart >= 0 })
-	slices.SortStableFunc(latest, func(a, b Info) int { return cmp.Compare(b.LastTimestamp, a.LastTimestamp) })
-	latest = latest[:min(len(latest), 2)]
-	if got := p.Latest(2); !slices.Equal(got, latest) {
-		t.Fatalf("%s: latest\n got %+v\nwant %+v", where, got, latest)
 	}
 }
 
