@@ -466,7 +466,7 @@ groups:
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps logs that it no longer serves."
+          summary: "{{ $labels.instance }} keeps logs or damaged files that it no longer serves."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlastraylog
 
       # A backup that has stopped serves no metrics, so this rule remembers its last ones for a week.

@@ -17,7 +17,7 @@ spec:
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: backup
-          image: localhost/ottla:0.14.0 # replace with the name in your registry
+          image: localhost/ottla:0.15.0 # replace with the name in your registry
           command: [ottla, backup, run, "--bootstrap-server=ottla:9092", "--store=s3://backups/prod", "--metrics-listener=:9096"]
           envFrom: [{secretRef: {name: ottla-backup-writer}}]
           ports: [{name: metrics, containerPort: 9096}]
@@ -39,6 +39,6 @@ spec:
           securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
           containers:
             - name: expire
-              image: localhost/ottla:0.14.0
+              image: localhost/ottla:0.15.0
               command: [ottla, backup, expire, "--store=s3://backups/prod", "--keep=30d"]
               envFrom: [{secretRef: {name: ottla-backup-expiry}}]

@@ -3,7 +3,7 @@
 name: ottla
 
 x-node: &node
-  image: localhost/ottla:0.14.0
+  image: localhost/ottla:0.15.0
   restart: unless-stopped
   read_only: true
   stop_grace_period: 1m

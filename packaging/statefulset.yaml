@@ -33,7 +33,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: ottla}
       containers:
         - name: ottla
-          image: localhost/ottla:0.14.0 # replace with the name in your registry
+          image: localhost/ottla:0.15.0 # replace with the name in your registry
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

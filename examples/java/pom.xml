@@ -5,7 +5,7 @@
   <artifactId>orders</artifactId>
   <version>1</version>
   <properties>
-    <ottla.version>0.14.0</ottla.version>
+    <ottla.version>0.15.0</ottla.version>
     <maven.compiler.source>11</maven.compiler.source>
     <maven.compiler.target>11</maven.compiler.target>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

@@ -1,7 +1,7 @@
 # The conventions of apache/kafka.
 services:
   kafka:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller
@@ -15,6 +15,6 @@ services:
     healthcheck:
       test: [CMD-SHELL, "/opt/kafka/bin/kafka-broker-api-versions.sh --bootstrap-server localhost:9092 > /dev/null 2>&1 || exit 1"]
   init:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     depends_on: {kafka: {condition: service_healthy}}
     command: [/bin/sh, -c, "/opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:9092 --create --if-not-exists --topic payments"]

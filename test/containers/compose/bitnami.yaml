@@ -1,7 +1,7 @@
 # The conventions of bitnami/kafka.
 services:
   kafka:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     command: [/opt/bitnami/scripts/kafka/entrypoint.sh, /opt/bitnami/scripts/kafka/run.sh]
     environment:
       KAFKA_CFG_NODE_ID: 1
@@ -16,6 +16,6 @@ services:
     healthcheck:
       test: [CMD-SHELL, "bash -c '</dev/tcp/localhost/9092' && kafka-topics.sh --bootstrap-server localhost:9092 --list"]
   init:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     depends_on: {kafka: {condition: service_healthy}}
     command: [/bin/bash, -c, "/opt/bitnami/kafka/bin/kafka-topics.sh --bootstrap-server kafka:9092 --create --topic payments"]

@@ -1,7 +1,7 @@
 # The conventions of confluentinc/cp-kafka.
 services:
   kafka:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     command: [/etc/confluent/docker/run]
     environment:
       KAFKA_NODE_ID: 1
@@ -19,7 +19,7 @@ services:
     healthcheck:
       test: [CMD-SHELL, "nc -z localhost 9092"]
   init:
-    image: localhost/ottla-shell:0.14.0
+    image: localhost/ottla-shell:0.15.0
     depends_on: {kafka: {condition: service_healthy}}
     command:
       - /bin/bash
