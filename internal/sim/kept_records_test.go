@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -436,5 +437,20 @@ func TestAllowingUncleanElectionsEndsABlockedTruncation(t *testing.T) {
 	r.RunFor(20 * time.Second)
 	if end := r.log(2).EndOffset(); end != 60 || r.has(2, condition.TruncationBlocked) {
 		t.Errorf("the log ends at %d, the conditions are %v, and the warnings %v", end, r.Broker(2).Node.Conditions().All(), r.warnings)
+	}
+}
+
+// No change of a partition follows the change of the setting.
+func TestAMoveBetweenDirectoriesTakesTheLatestSettings(t *testing.T) {
+	r := newLeaderlessRun(t, 1, 1)
+	r.produce(100, -1)
+	r.setTopic("retention.ms", "86400000")
+	r.Cut(r.Broker(1).Name, r.Members[0].Name) // the move cannot finish
+	_, err := r.Request(r.Broker(1), &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
+		Path: SecondDir, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: "t", Partitions: []int32{0}}},
+	}}}, 2)
+	r.must(err)
+	if future := r.Broker(1).Node.Logs().Future(r.log(1).TopicPartition()); future.Config().RetentionMs != 86400000 {
+		t.Errorf("the future log has retention.ms=%d", future.Config().RetentionMs)
 	}
 }
