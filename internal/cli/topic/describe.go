@@ -138,6 +138,7 @@ func (t *topics) print(d *topicDescription) {
 // inTrouble says whether one of the reports asked for shows the partition.
 func (t *topics) inTrouble(p *partitionDescription, c topicConfigs) bool {
 	minISR, err := strconv.Atoi(admin.ValueOf(c, "min.insync.replicas"))
+	minISR = min(minISR, len(p.replicas)) // a leader needs no more replicas than the partition has
 	return (command.Given(t.cmd, "under-replicated-partitions") && p.replicationFactor() > len(p.isr)) ||
 		(command.Given(t.cmd, "under-min-isr-partitions") && (p.leader < 0 || len(p.isr) < minISR)) ||
 		(command.Given(t.cmd, "at-min-isr-partitions") && err == nil && len(p.isr) == minISR) ||

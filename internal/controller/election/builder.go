@@ -28,7 +28,7 @@ type Context struct {
 	PartitionID int32
 	Version     metadata.Version
 	ELREnabled  bool
-	// MinISR is the topic's min.insync.replicas, capped at its replication factor.
+	// MinISR is the topic's min.insync.replicas, capped at the partition's number of replicas.
 	MinISR int
 	// IsAcceptableLeader reports whether a broker is active and its replica's directory is online.
 	IsAcceptableLeader func(brokerID int32) bool

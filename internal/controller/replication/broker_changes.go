@@ -76,7 +76,7 @@ func (m *Manager) changesAfter(change brokerChange) func(*Topic) changeFunc {
 		uncleanShutdown = []int32{change.removed}
 	}
 	return func(t *Topic) changeFunc {
-		minISR, electionType := m.effectiveMinISR(t), election.Online
+		minISR, electionType := m.configs.MinISR(t.Name), election.Online
 		if m.configs.UncleanElectionEnabled(t.Name) {
 			electionType = election.Unclean
 		}

@@ -86,7 +86,7 @@ func (h *Health) firstLeader(isr []int32) int32 {
 // checkNotDemoted keeps a demoted broker from joining an ISR, unless the ISR needs it to reach
 // min.insync.replicas.
 func (m *Manager) checkNotDemoted(t *Topic, p *partition, isr []int32) error {
-	if len(m.health.Demoted) == 0 || len(p.ISR) < m.effectiveMinISR(t) {
+	if len(m.health.Demoted) == 0 || len(p.ISR) < effectiveMinISR(p, m.configs.MinISR(t.Name)) {
 		return nil
 	}
 	for _, id := range isr {
@@ -132,7 +132,7 @@ func (m *Manager) MoveWorkFromSick(summary *Summary, kept KeptLeaderships) opera
 		return p.HasLeader() && (mayHandOver[p.Leader] || slices.ContainsFunc(p.ISR, m.health.isDemoted))
 	}
 	return m.scan(affected, func(t *Topic) changeFunc {
-		minISR := m.effectiveMinISR(t)
+		minISR := m.configs.MinISR(t.Name)
 		return func(id int32, p *partition) (metadata.Versioned, bool) { return m.moveWork(t, id, p, minISR, kept) }
 	}, summary)
 }
@@ -177,7 +177,7 @@ func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int, kept Ke
 			kept.add(leader, t.partitionName(id))
 		}
 	}
-	if len(healthyISR) >= minISR {
+	if len(healthyISR) >= builder.MinISR {
 		builder.TargetISR = slices.DeleteFunc(slices.Clone(p.ISR), func(b int32) bool { return b != leader && h.isDemoted(b) })
 		// A leader's high watermark waits for a follower that was caught up a moment ago, even outside the
 		// ISR. A new leader epoch makes it forget that.

@@ -163,7 +163,7 @@ func (m *Manager) ElectUncleanly() operation.Steps {
 // active brokers.
 func (m *Manager) elect(electionType election.Type) func(*Topic) changeFunc {
 	return func(t *Topic) changeFunc {
-		minISR := m.effectiveMinISR(t)
+		minISR := m.configs.MinISR(t.Name)
 		return func(id int32, p *partition) (metadata.Versioned, bool) {
 			builder := m.newBuilderWith(p, t, id, minISR, m.cluster.IsActive)
 			builder.Election = electionType

@@ -164,7 +164,7 @@ func (m *Manager) find(tp topicPartition) (*Topic, *partition) {
 
 // newBuilder starts a change of one partition. Any active broker may become its leader.
 func (m *Manager) newBuilder(p *partition, t *Topic, id int32) *election.Builder {
-	return m.newBuilderWith(p, t, id, m.effectiveMinISR(t), m.cluster.IsActive)
+	return m.newBuilderWith(p, t, id, m.configs.MinISR(t.Name), m.cluster.IsActive)
 }
 
 // newBuilderWith is newBuilder for operations that change many partitions. They look up minISR only
@@ -177,7 +177,7 @@ func (m *Manager) newBuilderWith(p *partition, t *Topic, id int32, minISR int,
 		PartitionID: id,
 		Version:     m.features.MetadataVersion(),
 		ELREnabled:  m.features.ELREnabled(),
-		MinISR:      minISR,
+		MinISR:      effectiveMinISR(p, minISR),
 		DefaultDir:  m.defaultDir,
 		LastResorts: m.health.lastResorts(p, t.ID, id),
 		CompareLogs: m.compareLogs,
@@ -187,14 +187,9 @@ func (m *Manager) newBuilderWith(p *partition, t *Topic, id int32, minISR int,
 	})
 }
 
-// effectiveMinISR returns a topic's min.insync.replicas, capped at its replication factor.
-func (m *Manager) effectiveMinISR(t *Topic) int {
-	minISR := m.configs.MinISR(t.Name)
-	if p, ok := t.partitions.Get(0); ok {
-		minISR = min(minISR, len(p.Replicas))
-	}
-	return minISR
-}
+// effectiveMinISR caps a topic's min.insync.replicas at the replicas of one partition, including
+// those that a reassignment is adding. Kafka's controller takes the cap from partition 0.
+func effectiveMinISR(p *partition, configured int) int { return min(configured, len(p.Replicas)) }
 
 func (m *Manager) defaultDir(brokerID int32) uuid.UUID {
 	if !m.features.MetadataVersion().DirectoryAssignment() {
