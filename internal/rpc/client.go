@@ -237,6 +237,16 @@ func remove(list *[]*call, k *call) bool {
 	return false
 }
 
+// EstablishedAt returns the monotonic time since which the client has its connection, or false if it has none.
+func (c *Client) EstablishedAt() (time.Duration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session == nil {
+		return 0, false
+	}
+	return c.session.establishedAt, true
+}
+
 // LastProgress returns the monotonic time at which a part of a large response last arrived, or 0.
 func (c *Client) LastProgress() time.Duration {
 	c.mu.Lock()

@@ -30,6 +30,8 @@ type session struct {
 	overdue     bool
 	onHandshake func(frame []byte) error // takes the next response of the handshake
 	versions    Versions
+	// establishedAt is the monotonic time at which the handshake has ended.
+	establishedAt time.Duration
 
 	authenticating bool          // SASL is in progress, and requests wait
 	lifetime       time.Duration // of the SASL session; 0 means no limit
@@ -128,6 +130,7 @@ func (s *session) established() {
 	s.endAttempt()
 	c.drop()
 	c.session, c.failures = s, 0
+	s.establishedAt = c.e.Monotonic()
 	c.lineage.Generation++
 	c.endOutage()
 	s.conn.SetMaxMessage(maxResponseBytes)

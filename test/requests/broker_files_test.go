@@ -29,16 +29,26 @@ func withDedicatedController(t *testing.T, ofController []string, ofBrokers ...s
 	return controller, broker
 }
 
-// expectTool repeats a command line until its output has a text.
+// expectTool runs a command line once, and fails unless its output has a text.
 func (n *node) expectTool(line, text string) {
 	n.t.Helper()
-	poll.UntilSuccess(n.t, patience, line, func() error {
-		out, err := servertest.Ottla(n.t, append(strings.Fields(line), "--bootstrap-server", n.Bootstrap)...)
-		if all := fmt.Sprintf("%s%v", out, err); !strings.Contains(all, text) {
-			return fmt.Errorf("the output lacks %q:\n%s", text, all)
-		}
-		return nil
-	})
+	if err := n.checkTool(line, text); err != nil {
+		n.t.Fatalf("%s: %v", line, err)
+	}
+}
+
+// awaitTool repeats a command line that changes nothing until its output has a text.
+func (n *node) awaitTool(line, text string) {
+	n.t.Helper()
+	poll.UntilSuccess(n.t, patience, line, func() error { return n.checkTool(line, text) })
+}
+
+func (n *node) checkTool(line, text string) error {
+	out, err := servertest.Ottla(n.t, append(strings.Fields(line), "--bootstrap-server", n.Bootstrap)...)
+	if all := fmt.Sprintf("%s%v", out, err); !strings.Contains(all, text) {
+		return fmt.Errorf("the output lacks %q:\n%s", text, all)
+	}
+	return nil
 }
 
 func TestBrokersFilesCountAtTheController(t *testing.T) {
@@ -49,7 +59,7 @@ func TestBrokersFilesCountAtTheController(t *testing.T) {
 	controller.Start(t) // from a snapshot, and no broker registers again
 	broker.expectTool("topics --create --topic after", "Created")
 	for _, topic := range []string{"before", "after"} {
-		broker.expectTool("topics --describe --topic "+topic, "PartitionCount: 3\tReplicationFactor: 2\tConfigs: min.insync.replicas=2")
+		broker.awaitTool("topics --describe --topic "+topic, "PartitionCount: 3\tReplicationFactor: 2\tConfigs: min.insync.replicas=2")
 		broker.expectTool("topics --delete --topic "+topic, "the file of broker 1 says delete.topic.enable=false")
 	}
 	broker.expectTool("topics --delete --topic after", "ottla cluster unregister --id 1 if the broker is retired")
@@ -59,7 +69,7 @@ func TestTheControllersFileWins(t *testing.T) {
 	_, broker := withDedicatedController(t, []string{"min.insync.replicas=1", "default.replication.factor=1", "delete.topic.enable=true"},
 		"min.insync.replicas=2", "default.replication.factor=2", "delete.topic.enable=false")
 	broker.expectTool("topics --create --topic t", "Created")
-	broker.expectTool("topics --describe --topic t", "ReplicationFactor: 1\tConfigs: min.insync.replicas=1")
+	broker.awaitTool("topics --describe --topic t", "ReplicationFactor: 1\tConfigs: min.insync.replicas=1")
 	broker.expectTool("topics --delete --topic t", "<nil>")
 }
 
@@ -77,8 +87,8 @@ func TestAProtectedTopicOutlivesAShorterRetentionInTheFile(t *testing.T) {
 	broker.Kill()
 	broker.Set(t, "log.retention.ms=1000")
 	broker.Start(t)
-	broker.expectTool("configs --describe --topic kept", "retention.ms=172800000")
-	broker.expectTool("configs --describe --topic other", "are:\n<nil>")
+	broker.awaitTool("configs --describe --topic kept", "retention.ms=172800000")
+	broker.awaitTool("configs --describe --topic other", "are:\n<nil>")
 }
 
 func setRetention(topic, ms string) *protocol.IncrementalAlterConfigsRequest {
@@ -109,5 +119,5 @@ func TestAChangeWhoseClientHasGoneDoesNotStart(t *testing.T) {
 	if strings.Contains(controller.Log(), "retention.ms=1000") {
 		t.Error("the controller has made the change")
 	}
-	broker.expectTool("topics --describe --topic t", "retention.ms=7777777")
+	broker.awaitTool("topics --describe --topic t", "retention.ms=7777777")
 }

@@ -68,8 +68,11 @@ type Manager struct {
 	queue      env.Queue
 	leader     raft.LeaderAndEpoch
 	client     *rpc.Client
-	lastClient *rpc.Client // stays when client is closed
-	waiting    []*request  // requests other than changes that wait for an active controller or for a retry
+	lastClient *rpc.Client   // stays when client is closed
+	waiting    []*request    // requests other than changes that wait for an active controller or for a retry
+	inFlight   []*request    // requests that client has and has not completed, oldest first; see in_flight.go
+	hasBroken  bool          // a connection to the leader has broken or failed since its epoch became known
+	refusedAt  time.Duration // the monotonic time of the last NOT_CONTROLLER
 	changes    changeQueue
 	retryTimer env.Timer // set while a retry is scheduled
 }
@@ -86,6 +89,7 @@ type request struct {
 	attempt   int                            // number of the current attempt; responses to earlier ones are ignored
 	breaks    int                            // see noteBreak
 	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
+	sentAt    time.Duration                  // the monotonic time of the last attempt over a connection
 	done      func(protocol.Response, error) // nil once called
 
 	endsWithClient bool // the client has asked for this itself, unlike for the creation of a topic on first use
@@ -120,7 +124,7 @@ func (m *Manager) enqueue(ctx *rpc.Context, r *request) {
 	r.ctx.APIKey, r.ctx.APIVersion = r.req.APIKey(), r.version
 	m.queue.Post("send", func() {
 		r.deadline = m.env.Monotonic() + m.Timeout
-		r.timer = m.queue.After(m.Timeout, "request timeout", func() { m.finish(r, nil, ErrNoController) })
+		r.timer = m.queue.After(m.Timeout, "request timeout", func() { m.expire(r) })
 		if r.isChange {
 			m.changes.requests = append(m.changes.requests, r)
 			m.sendChanges()
@@ -147,6 +151,7 @@ func (m *Manager) finish(r *request, resp protocol.Response, err error) {
 		return
 	}
 	r.timer.Stop()
+	m.forgetSent(r)
 	if r.isChange {
 		m.removeChange(r)
 	}
@@ -177,6 +182,7 @@ func (m *Manager) attemptSend(r *request) {
 		}
 	default:
 		m.ensureClient()
+		m.noteSent(r)
 		m.send(r, onResponse)
 	}
 }
@@ -203,6 +209,8 @@ func (m *Manager) onDisconnect() {
 		m.OnDisconnect()
 	}
 	m.queue.Post("disconnected", func() {
+		m.hasBroken = true
+		m.changes.isAccepting = false // the next connection may lead to a new process
 		if m.KeepOpen {
 			m.queue.After(reopenDelay, "reopen", m.open)
 		}
@@ -224,9 +232,10 @@ func (m *Manager) newClient(id int32) *rpc.Client {
 func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {
 	switch {
 	case r.done == nil || attempt != r.attempt: // the response is too late; drop it
-	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
+	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope), errors.Is(err, errUnreadable):
 		m.finish(r, nil, err)
 	case err != nil || IsNotController(resp):
+		m.noteFailure(err)
 		if r.isChange && m.noteBreak(r, err) {
 			m.withdrawChanges(r)
 			m.finish(r, nil, err)
@@ -243,6 +252,7 @@ func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response
 
 // retry sends a request again when the leader has changed, or retryDelay has passed.
 func (m *Manager) retry(r *request) {
+	m.forgetSent(r)
 	if r.isChange {
 		m.withdrawChanges(r)
 	} else {
@@ -274,15 +284,15 @@ func (m *Manager) disconnect() {
 		m.client.Close()
 		m.client = nil
 	}
+	m.inFlight = nil
 }
 
 // HandleLeaderChange implements raft.LeaderListener. The quorum's leader is the active controller.
 func (m *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
 	m.queue.Post("leader change", func() {
-		// The connection is closed even if only the epoch has changed: the same node id may now
-		// belong to a new process, at a new address.
 		if l != m.leader {
-			m.disconnect()
+			m.reviewConnection(l)
+			m.hasBroken = m.hasBroken && l.LeaderID == raft.NoNode
 			m.changes.isAccepting = false
 			if m.OnDisconnect != nil && l.LeaderID != raft.NoNode {
 				m.OnDisconnect()

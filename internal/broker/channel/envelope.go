@@ -14,12 +14,15 @@ import (
 // ErrEnvelope marks a forwarding failure that a retry cannot fix.
 var ErrEnvelope = errors.New("the request cannot be forwarded")
 
+// errUnreadable ends a request that the controller may have carried out.
+var errUnreadable = errors.New("the controller's response cannot be decoded")
+
 // send sends a request to a remote controller. A client's request travels in an Envelope, which
 // tells the controller the client's principal (KIP-590).
 func (m *Manager) send(r *request, onResponse func(resp protocol.Response, highWatermark int64, err error)) {
-	timeout := r.deadline - m.env.Monotonic()
+	timeout := m.Timeout // which closes the connection; expire ends the request itself
 	if m.AttemptTimeout > 0 {
-		timeout = min(timeout, m.AttemptTimeout)
+		timeout = min(r.deadline-m.env.Monotonic(), m.AttemptTimeout)
 	}
 	if !r.forwarded {
 		m.client.Send(r.req, r.version, timeout, func(resp protocol.Response, err error) { onResponse(resp, -1, err) })
@@ -126,11 +129,11 @@ func unwrap(key, version int16, envelope *protocol.EnvelopeResponse) (protocol.R
 	d := wire.NewDecoder(envelope.ResponseData)
 	h := protocol.NewResponseHeader()
 	if err := h.Decode(d, protocol.ResponseHeaderVersion(key, version)); err != nil {
-		return nil, fmt.Errorf("decode forwarded response: %w", err)
+		return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	resp := protocol.NewResponse(key)
 	if err := resp.Decode(d, version); err != nil {
-		return nil, fmt.Errorf("decode forwarded response: %w", err)
+		return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	return resp, nil
 }

@@ -59,10 +59,12 @@ func (m *Manager) withdrawChanges(failed *request) {
 	q := &m.changes
 	i := slices.Index(q.requests, failed)
 	later := q.requests[i+1 : q.sent]
+	isOnConnection := false
 	for _, r := range later {
 		r.attempt++ // its response no longer counts
+		isOnConnection = m.forgetSent(r) || isOnConnection
 	}
-	if len(later) > 0 && failed.sentTo == m.leader {
+	if isOnConnection {
 		m.disconnect()
 	}
 	q.sent = i

@@ -19,6 +19,7 @@ type closingController struct {
 	t        *testing.T
 	closesAt int16
 	closes   int
+	code     int16 // of each topic
 }
 
 func (*closingController) Opened(env.Conn)        {}
@@ -43,10 +44,10 @@ func (s *closingController) Message(c env.Conn, frame *env.Buffer) {
 		return
 	}
 	var resp protocol.Response = &protocol.ApiVersionsResponse{ApiKeys: []protocol.ApiVersionsResponseApiVersion{
-		{ApiKey: protocol.KeyEnvelope}, {ApiKey: protocol.KeyCreateTopics, MaxVersion: 7},
+		{ApiKey: protocol.KeyApiVersions}, {ApiKey: protocol.KeyEnvelope}, {ApiKey: protocol.KeyCreateTopics, MaxVersion: 7},
 	}}
 	if key == protocol.KeyEnvelope {
-		inner := protocol.CreateTopicsResponse{Topics: make([]protocol.CreateTopicsResponseCreatableTopicResult, 1)}
+		inner := protocol.CreateTopicsResponse{Topics: []protocol.CreateTopicsResponseCreatableTopicResult{{ErrorCode: s.code}}}
 		resp = &protocol.EnvelopeResponse{ResponseData: s.must(inner.Encode(s.must(header.Encode(nil, 1)), 7))}
 	}
 	b := s.must(header.Encode(nil, protocol.ResponseHeaderVersion(key, version)))
@@ -66,7 +67,7 @@ func TestAChangeThatBreaksTheConnectionHoldsUpNoOther(t *testing.T) {
 		"handshakes fail":              {[]string{"a", "b"}, protocol.KeyApiVersions, 30, nil},
 	} {
 		w := sim.NewWorld(1, sim.Options{})
-		controller := &closingController{t, c.closesAt, c.closes}
+		controller := &closingController{t: t, closesAt: c.closesAt, closes: c.closes}
 		_, err := w.NewNode("n2").Net().Listen(":9093", env.ListenOptions{MaxMessage: 1000}, func(env.Conn) env.Handler { return controller })
 		if err != nil {
 			t.Fatal(err)
