@@ -36,7 +36,7 @@ func (n *Node) Start(onStarted func(error)) {
 	if n.asBroker != nil {
 		n.asBroker.start(onStarted)
 	} else {
-		n.finishStart(onStarted)
+		n.quorum.WhenAdmitted(func() { n.finishStart(onStarted) })
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // coveredFields are the fields of Quorum that the fingerprint reads by reflection.
 var coveredFields = []string{
 	"history", "accumulator", "election", "leaderEndpoints", "state", "highWatermark", "listeners", "deliverPosted",
-	"parkedFetches", "started", "stopping", "stopped", "isFounder",
+	"parkedFetches", "started", "stopping", "stopped", "isFounder", "openedWithLoss",
 }
 
 // The reasons that several fields share.

@@ -22,6 +22,8 @@ func (q *Quorum) onStart() {
 	self := q.cfg.key()
 	listensFirst := q.cfg.AutoJoin && q.isAboutToFound() && e.Epoch == 0
 	switch lastLogEpoch := q.raftLog.LastEpoch(); {
+	case q.openedWithLoss:
+		q.listenForOtherVoters()
 	case listensFirst:
 		q.listenBeforeFounding()
 	case e.Epoch < lastLogEpoch:
@@ -55,7 +57,7 @@ func (q *Quorum) onStart() {
 	if q.stopped {
 		return
 	}
-	if q.cfg.Voter && voters.IsOnlyVoter(self) && !listensFirst {
+	if q.cfg.Voter && voters.IsOnlyVoter(self) && !listensFirst && !q.openedWithLoss {
 		switch q.state.(type) {
 		case *unattachedState, *followerState, *resignedState:
 			q.transitionToProspective()

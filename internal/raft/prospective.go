@@ -15,8 +15,12 @@ func (q *Quorum) transitionToProspective() {
 }
 
 // enterProspective asks the other voters for their pre-votes. A sole voter becomes candidate at
-// once.
+// once, unless it has lost committed records.
 func (q *Quorum) enterProspective(s *prospectiveState) {
+	if q.hasLostLastCopy() {
+		q.refuseLostRecords()
+		return
+	}
 	q.transition(s, q.election, q.leaderEndpoints, keepQuorumState)
 	if q.stopped {
 		return

@@ -26,6 +26,7 @@ type Quorum struct {
 	highWatermarkFile *raftlog.HighWatermarkFile // see committed.go
 	history           *voterset.History
 	accumulator       *batchAccumulator
+	openedWithLoss    bool // see lost_records.go
 
 	// Only code on the queue may use the following fields, up to and including steps.
 
@@ -134,6 +135,7 @@ func open(e env.Env, cfg Config, segments raftlog.Segments) (*Quorum, error) {
 	if q.election, err = quorumstate.Read(e.FS(), cfg.LogDir()); err != nil {
 		return nil, err
 	}
+	q.openedWithLoss = q.hasLostLastCopy()
 	q.logger.Debug("Loaded metadata log", "dir", cfg.LogDir(), "logEndOffset", q.raftLog.EndOffset(),
 		"snapshots", q.raftLog.Snapshots(), "epoch", q.election.Epoch, "voters", q.voters().IDs())
 	q.publish()

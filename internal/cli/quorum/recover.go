@@ -54,6 +54,8 @@ because the voters are now stored in the log.
 If the voters have only changed their addresses, pass --new-addresses and the directories of a
 majority. No committed change is lost then.
 
+If the only voter has lost committed records, pass the brokers' directories to get them back.
+
 ` + lostBrokersWarning,
 		Example: `  ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data
   ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data --execute`,
@@ -115,6 +117,10 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if err := plan.Run(e, quorum.SegmentOptions(), backup); err != nil {
 		return err
 	}
+	if plan.Node.LostTo > 0 && plan.LogSource.Voters.IsOnlyVoter(plan.Node.Key) {
+		fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes.\n", cfg.NodeID)
+		return nil
+	}
 	if plan.HasMajority() {
 		fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. "+
 			"Add the other controllers again with ottla metadata-quorum add-controller.\n", cfg.NodeID)
@@ -158,11 +164,15 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 	rows := [][]string{{"NodeId", "DirectoryId", "Voter", "LastEpoch", "LogEndOffset", "LastAppend", "LastSnapshot", "Directory"}}
 	voters := plan.LogSource.Voters
 	here := 0
+	var cut []*recovery.Survivor
 	for _, r := range all {
 		voter := "no"
 		if voters.Contains(r.Key) {
 			here++
 			voter = "yes"
+		}
+		if r.LostTo > 0 {
+			cut = append(cut, r)
 		}
 		rows = append(rows, []string{strconv.Itoa(int(r.Key.ID)), r.Key.DirectoryID.String(), voter, strconv.Itoa(int(r.LastEpoch)),
 			strconv.FormatInt(r.EndOffset, 10), timeText(r.LastAppend), snapshotText(r.Snapshot), r.Dir})
@@ -175,15 +185,25 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 		ids = append(ids, strconv.Itoa(int(id)))
 	}
 	l, atRisk := plan.LogSource, "only changes that the missing voters committed and this log did not receive"
-	if plan.HasMajority() {
+	switch {
+	case plan.LostTo() > 0:
+		atRisk = fmt.Sprintf("the committed changes at offsets %d to %d, which none of these directories has.\n"+
+			"Name every broker's directory. If none has them, set log.retention.ms=-1 and log.retention.bytes=-1\n"+
+			"on the brokers until you have repeated those changes", l.EndOffset, plan.LostTo()-1)
+	case plan.HasMajority():
 		atRisk = "no committed change"
+	case here == voters.Len():
+		atRisk = "no change that this controller knew to be committed"
 	}
-	_, err := fmt.Fprintf(w, `
-The voters are %s; %d of %d are here, and it takes %d to elect a leader.
-The most up-to-date log is that of node %d. It ends at offset %d, with a record of %s.
+	fmt.Fprintf(w, "\nThe voters are %s; %d of %d are here, and it takes %d to elect a leader.\n",
+		strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1)
+	for _, r := range cut {
+		fmt.Fprintf(w, "The log of node %d has lost its committed records at offsets %d to %d.\n", r.Key.ID, r.EndOffset, r.LostTo-1)
+	}
+	_, err := fmt.Fprintf(w, `The most up-to-date log is that of node %d. It ends at offset %d, with a record of %s.
 Kept: all of this log. If its last changes were not committed yet, they take effect too.
 Could be lost: %s.
-`, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend), atRisk)
+`, l.Key.ID, l.EndOffset, timeText(l.LastAppend), atRisk)
 	return err
 }
 

@@ -38,6 +38,13 @@ func LoadHighWatermark(fsys env.FS, logDir string) *HighWatermarkFile {
 	return f
 }
 
+// HasLost reports whether a log that ends at p has lost records below its stored high watermark. No crash
+// causes that, because a node stores a high watermark only after it has fsynced the records below it.
+// A record of a later epoch shows that the file is outdated, as after a recovery or a run of Kafka.
+func (p OffsetAndEpoch) HasLost(stored OffsetAndEpoch) bool {
+	return p.Offset < stored.Offset && p.Epoch <= stored.Epoch
+}
+
 // encodeHighWatermark returns a line of a fixed length: the epoch, the offset and their checksum.
 func encodeHighWatermark(v OffsetAndEpoch) []byte {
 	line := fmt.Appendf(nil, "%010d %020d", v.Epoch, v.Offset)

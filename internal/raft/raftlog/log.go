@@ -143,7 +143,9 @@ func (l *Log) loadSnapshots() (removed []string, err error) {
 	}
 	slices.SortFunc(l.snapshots, snapshot.ID.Compare)
 	if n := len(l.snapshots); start > 0 && (n == 0 || l.snapshots[n-1].EndOffset < start) {
-		return removed, fmt.Errorf("the log in %s starts at offset %d, but no snapshot covers the offsets before it",
+		return removed, fmt.Errorf("the log in %s starts at offset %d, but no snapshot covers the offsets before it. "+
+			"If this node is the only voter, take a broker's copy with ottla metadata-quorum recover. "+
+			"Otherwise move that directory out of its log directory, and start this node again to fetch a new copy",
 			l.dir, start)
 	}
 	return removed, nil

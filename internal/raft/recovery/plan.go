@@ -28,7 +28,7 @@ type Plan struct {
 	Voter     voterset.Voter // Node's entry in the new voter set
 	Epoch     int32          // the new epoch
 
-	survivingVoters int
+	survivingVoters int // without those that have lost committed records
 }
 
 // MajorityError reports that a majority of the voters survives, so no recovery is needed.
@@ -79,6 +79,15 @@ func NewPlanForNewAddresses(node *Survivor, others []*Survivor, endpoints []vote
 // HasMajority reports whether the plan has compared the logs of a majority of the voters.
 func (p *Plan) HasMajority() bool { return p.survivingVoters > p.LogSource.Voters.Len()/2 }
 
+// LostTo returns the offset up to which the plan gives up records that the node knew to be committed, or 0 if
+// the chosen log has them all.
+func (p *Plan) LostTo() int64 {
+	if lostTo := max(p.Node.LostTo, p.LogSource.LostTo); lostTo > p.LogSource.EndOffset {
+		return lostTo
+	}
+	return 0
+}
+
 func newPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
 	all := append([]*Survivor{node}, others...)
 	p := &Plan{
@@ -96,7 +105,7 @@ func newPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s",
 				node.Dir, node.ClusterID, s.Dir, s.ClusterID)
 		}
-		if p.LogSource.Voters.Contains(s.Key) {
+		if p.LogSource.Voters.Contains(s.Key) && s.LostTo == 0 {
 			p.survivingVoters++
 		}
 		lastEpoch = max(lastEpoch, s.Election.Epoch, s.LastEpoch)

@@ -29,6 +29,8 @@ type Survivor struct {
 	LastEpoch  int32 // the epoch of the last record
 	EndOffset  int64
 	LastAppend int64 // append time of the last record in milliseconds, or -1
+	// LostTo is the stored high watermark if the log has been cut below it, and otherwise 0.
+	LostTo int64
 	// Snapshot is the newest snapshot. All records below its end offset were committed. Later
 	// records may or may not have been committed.
 	Snapshot snapshot.ID
@@ -66,6 +68,9 @@ func ReadSurvivor(fsys env.FS, metadataDir string) (*Survivor, error) {
 	h := voterset.NewHistory(static)
 	if err := s.readLog(h); err != nil {
 		return nil, err
+	}
+	if stored := raftlog.LoadHighWatermark(fsys, raftlog.Dir(metadataDir)).Stored(); s.end().HasLost(stored) {
+		s.LostTo = stored.Offset
 	}
 	latest := h.Latest()
 	s.KRaftVersion, s.Voters = latest.KRaftVersion, latest.Voters
@@ -130,7 +135,7 @@ func checkSnapshot(fsys env.FS, logDir string, id snapshot.ID) (snapshot.Header,
 func (s *Survivor) readSegments(bases []int64, h *voterset.History) error {
 	end, lastBatch := int64(-1), record.Batch(nil)
 	for _, base := range bases {
-		if end >= 0 && base != end && base > s.Snapshot.EndOffset {
+		if base != end && base > s.Snapshot.EndOffset {
 			break
 		}
 		batch, err := s.readSegment(base, h)
