@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -17,8 +18,9 @@ const maxNamed = 10
 
 // observation is what one check has learned about the cluster.
 type observation struct {
-	voters     []voter
-	partitions []partition
+	voters         []voter
+	voterAddresses map[int32]string
+	partitions     []partition
 	// silent says why a broker that is not fenced has not listed its logs.
 	silent      map[int32]error
 	fullDirs    map[int32][]string     // by broker
@@ -57,6 +59,9 @@ func (v verdict) isSafe() bool { return len(v.blockers) == 0 }
 func judge(o *observation, node int32, ignores func(topic string) bool) (v verdict) {
 	if problem := quorumProblem(o.voters, node); problem != "" {
 		v.blockers = append(v.blockers, problem)
+	}
+	for _, shared := range condition.SharedVoterAddresses(o.voterAddresses) {
+		v.blockers = append(v.blockers, fmt.Sprintf("The %s, so a restarted node may not rejoin; %s.", shared, condition.VoterAddressCure))
 	}
 	blocked := map[string][]string{} // partitions by problem
 	var ignored, offline []string

@@ -69,7 +69,8 @@ func TestQuorumWithoutANode(t *testing.T) {
 	} {
 		var samples []*quorumState
 		for n := range int64(3) {
-			sample := &quorumState{LeaderID: 1, HighWatermark: 100 + 5*n}
+			sample := new(quorumState)
+			sample.LeaderID, sample.HighWatermark = 1, 100+5*n
 			for i, kind := range c.voters {
 				r := replicaState{ReplicaID: int32(i + 1), LogEndOffset: 100, LastFetchTimestamp: n}
 				switch kind {
@@ -111,5 +112,18 @@ Note: these partitions of other brokers have no leader: other-0.
 `
 	if got.String() != want {
 		t.Errorf("got\n%s", &got)
+	}
+}
+
+func TestVotersThatShareAnAddressBlock(t *testing.T) {
+	for third, want := range map[string]string{"localhost:9093": "voters 1,3 have the same address localhost:9093", "localhost:9095": ""} {
+		o := &observation{
+			voters:         []voter{{id: 1}, {id: 2}, {id: 3}},
+			voterAddresses: map[int32]string{1: "localhost:9093", 2: "localhost:9094", 3: third},
+		}
+		v := judge(o, 2, func(string) bool { return false })
+		if v.isSafe() != (want == "") || !strings.Contains(strings.Join(v.blockers, " "), want) {
+			t.Errorf("with voter 3 at %s: %q", third, v.blockers)
+		}
 	}
 }

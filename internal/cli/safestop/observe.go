@@ -91,6 +91,7 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 		return verdict{}, err
 	}
 	o.voters = compareVoters(samples)
+	o.voterAddresses = samples[len(samples)-1].addresses
 	if o.partitions, err = c.describePartitions(ctx, source, brokers, isBroker); err != nil {
 		return verdict{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -19,7 +20,11 @@ const (
 )
 
 type (
-	quorumState  = kmsg.DescribeQuorumResponseTopicPartition
+	// quorumState is the leader's description of the quorum.
+	quorumState struct {
+		kmsg.DescribeQuorumResponseTopicPartition
+		addresses map[int32]string // of the voters; empty before Kafka 3.9
+	}
 	replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 )
 
@@ -35,7 +40,12 @@ func (c *checker) describeQuorum(ctx context.Context) (*quorumState, error) {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, errors.New("the DescribeQuorum response lacks the metadata partition")
 	}
-	q := &resp.Topics[0].Partitions[0]
+	q := &quorumState{resp.Topics[0].Partitions[0], map[int32]string{}}
+	for _, n := range resp.Nodes {
+		if len(n.Listeners) > 0 {
+			q.addresses[n.NodeID] = net.JoinHostPort(n.Listeners[0].Host, fmt.Sprint(n.Listeners[0].Port))
+		}
+	}
 	if err := responseError("describe the quorum", q.ErrorCode); err != nil {
 		return nil, err
 	}

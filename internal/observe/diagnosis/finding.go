@@ -37,6 +37,7 @@ const (
 	separateQuorums     Kind = "separate_quorums"
 	noVoters            Kind = "no_voters"
 	fewerVoters         Kind = "fewer_voters"
+	sharedVoterAddress  Kind = "shared_voter_address"
 	noController        Kind = "no_active_controller"
 	voterBehind         Kind = "voter_behind"
 	nodesDenied         Kind = "nodes_denied"
@@ -157,7 +158,7 @@ func counted(n int, noun, state string) []string {
 
 // IsAboutQuorum reports whether a finding bears on the controllers.
 func (f Finding) IsAboutQuorum() bool {
-	return slices.Contains([]Kind{separateClusters, separateQuorums, noVoters, fewerVoters, noController, voterBehind, nodesDenied, nodeLoginFails}, f.Kind)
+	return slices.Contains([]Kind{separateClusters, separateQuorums, noVoters, fewerVoters, sharedVoterAddress, noController, voterBehind, nodesDenied, nodeLoginFails}, f.Kind)
 }
 
 // IsAboutMirrors reports whether a finding comes from the condition of a mirror.

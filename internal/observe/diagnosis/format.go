@@ -26,7 +26,7 @@ func (o *Observation) formatAgain() string {
 }
 
 func (o *Observation) formatFindings() []Finding {
-	return slices.Concat(o.separateClusters(), o.separateQuorums(), o.missingVoters())
+	return slices.Concat(o.separateClusters(), o.separateQuorums(), o.missingVoters(), o.sharedVoterAddresses())
 }
 
 func (o *Observation) separateClusters() []Finding {
@@ -138,4 +138,16 @@ func (o *Observation) missingVoters() []Finding {
 			"one that runs but is no observer may have been formatted with --standalone"},
 		Next: []string{"metadata-quorum", "describe", "--replication"},
 	}}
+}
+
+// sharedVoterAddresses is Degraded although nothing has failed yet, because the quorum may not survive the next restart.
+func (o *Observation) sharedVoterAddresses() (all []Finding) {
+	for _, shared := range condition.SharedVoterAddresses(o.VoterAddresses) {
+		all = append(all, Finding{
+			Severity: Degraded, Kind: sharedVoterAddress, Title: "The " + shared,
+			Evidence: []string{"requests for one of them reach another, so a restarted node may not rejoin, and an election may fail"},
+			Remedies: []string{condition.VoterAddressCure}, Next: []string{"metadata-quorum", "describe", "--status"},
+		})
+	}
+	return all
 }

@@ -17,6 +17,8 @@ const NoNode int32 = -1
 type Observation struct {
 	Nodes  []Node
 	Quorum *Quorum
+	// VoterAddresses has the voter set's addresses by node id, if a node has reported them.
+	VoterAddresses map[int32]string
 	// Image has at least the brokers and the partitions. Census counts the partitions of that image.
 	Image  *image.Image
 	Census *Census

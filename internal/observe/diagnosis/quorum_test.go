@@ -29,3 +29,26 @@ func TestAnAddressIsDoubtedOnlyWhileAControllerCouldFenceItsBroker(t *testing.T)
 		}
 	}
 }
+
+func TestVotersThatShareAnAddressAreNamed(t *testing.T) {
+	for addresses, want := range map[string]string{
+		"localhost:9093 localhost:9093 localhost:9093": "The voters 1,2,3 have the same address localhost:9093",
+		"KAFKA-1:9093 kafka-2:9093 kafka-1:9093":       "The voters 1,3 have the same address kafka-1:9093",
+		"kafka-1:9093 localhost:9093 127.0.0.1:9093":   "The voters 2,3 have the same address 127.0.0.1:9093",
+		"localhost:9093 localhost:9094 127.0.0.1:9095": "",
+		"127.0.0.1:9093 127.0.0.2:9093 127.0.0.3:9093": "",
+		"localhost:9093": "",
+	} {
+		o := Observation{Quorum: &Quorum{Leader: 1}, VoterAddresses: map[int32]string{}}
+		for i, address := range strings.Fields(addresses) {
+			o.VoterAddresses[int32(i+1)] = address
+		}
+		got := ""
+		if findings, _ := o.Diagnose(); len(findings) > 0 && findings[0].Severity == Degraded {
+			got = findings[0].Title
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", addresses, got, want)
+		}
+	}
+}

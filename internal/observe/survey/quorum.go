@@ -45,6 +45,10 @@ func (s *Survey) judgeQuorum() {
 		}
 		err = cmp.Or(err, c.QuorumErr)
 	}
+	s.VoterAddresses = s.voterAddresses()
+	if led != nil && len(led.Addresses) > 0 { // a node that is cut off may remember an older voter set
+		s.VoterAddresses = led.Addresses
+	}
 	hasCutOffBroker := slices.ContainsFunc(s.contacts, func(c Contact) bool { return c.QuorumError != "" })
 	switch {
 	case led != nil:
