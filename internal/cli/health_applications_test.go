@@ -174,7 +174,10 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 		leave(ctx, huge, "huge", join(ctx, huge, "huge", time.Minute, bytes.Repeat([]byte("x"), 1_500_000)))
 	})
 	a.consume("poisoned", "orders", func(r *kgo.Record) bool { return r.Offset < 5 })
-	a.consume("uneven", "orders", func(r *kgo.Record) bool { return r.Partition == 0 || r.Offset < 5 }) // like a replay of several partitions
+	a.consume("uneven", "orders", func(r *kgo.Record) bool { return r.Partition == 0 || r.Offset < 5 })
+	a.consume("replay", "orders", func(r *kgo.Record) bool { // partition 1 waits for its turn
+		return r.Offset == 0 || (r.Partition == 0 && admin.Sleep(t.Context(), 2*time.Second) == nil)
+	})
 	needs(t, a.client("payer").ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}).FirstErr())
 	a.consume("blocked", "payments", all, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	open := a.client("open", kgo.TransactionalID("forgetful"), kgo.TransactionTimeout(10*time.Minute))
@@ -189,7 +192,7 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	isPaused.Store(true)
 	needs(t, a.client("late").ProduceSync(t.Context(), &kgo.Record{Topic: "quiet", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	const rest = `[^\n]*\n(  [^\n]*\n)*?  [^\n]*` // of a line, and some lines of the same finding
-	out := awaitResult(t, "health"+at, 0, `^Healthy; 4 clients are being refused, and group "poisoned" is stuck, and 1 group is rebalancing again and again: controller`)
+	out := awaitResult(t, "health"+at, 0, `^Healthy; 4 clients are being refused, and 2 groups are stuck, and 1 group is rebalancing again and again: controller`)
 	for _, finding := range []string{
 		`FAILING: Client "till" is being refused: its login fails` + rest + `times, first 1m` + rest + `as user "shop" from 127.0.0.1 to listener APPS` + rest + `wrong password`,
 		`NOTE: Client "bulky" is being refused: MESSAGE_TOO_LARGE for topic "small"` + rest + `500.*NOTE: Client "stray" was refused earlier` + rest + `once`,
@@ -198,8 +201,9 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 		`FAILING: Client "huge" is being refused: UNKNOWN_SERVER_ERROR for group "huge"` + rest + `150\d{4} bytes.*1048588` + rest + `max.message.bytes of the topic __consumer_offsets`,
 		`NOTE: Group "poisoned" is stuck at offset 5 of orders-\d` + rest + `has been 5 for 1m` + rest + `of client "poisoned" at 127.0.0.1, which has moved none` + rest +
 			`ottla consumer-groups --reset-offsets --group poisoned --topic orders:\d --to-offset 6 --execute --force --bootstrap-server 127.0.0.1:\d+`,
-		`STATE\n  "poisoned" +1 +\d+ +orders-\d +1m +1m +stuck\n`,
-		`\n  "uneven" +1 +\d+ +orders-1 +1m +1m +reads only other partitions\n`,
+		`STATE\n(  "uneven"[^\n]*\n)?  "poisoned" +1 +\d+ +orders-\d +1m +1m +stuck\n`,
+		`NOTE: Group "uneven" is stuck at offset 5 of orders-1` + rest + `which moves its offsets in other partitions`,
+		`\n  "replay" +1 +\d+ +orders-1 +1m +1m +reads only other partitions\n`,
 		`\n  "slow" +1 +\d+ +orders-\d +\w+ +1m\n`,
 		`\n  "blocked" +1 +\d+ +payments-0 +1m +1m +waits for the transaction of "forgetful", which began 1m\d*s? ago and times out in 8m`,
 	} {
@@ -210,7 +214,7 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 			t.Errorf("the report has %s", text)
 		}
 	}
-	awaitResult(t, "health --json"+at, 0, `"status": "healthy".*"severity": "failing".*"claimedUser": "shop".*"ageMs": \d{5}.*"failingApplications": 2,\s*"refusedClients": 4,\s*"groupsBehind": 4`)
+	awaitResult(t, "health --json"+at, 0, `"status": "healthy".*"severity": "failing".*"claimedUser": "shop".*"ageMs": \d{5}.*"failingApplications": 2,\s*"refusedClients": 4,\s*"groupsBehind": 5`)
 	awaitResult(t, "explain group sluggish"+at, 0, `History: \d+ rebalances in the last`)
 
 	awaitResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")

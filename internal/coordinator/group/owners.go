@@ -1,6 +1,8 @@
 package group
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -49,12 +51,17 @@ func (g *classicGroup) owners() ownerFinder {
 // one member, so a group whose assignment is unknown is judged as a whole.
 type memberProgress struct {
 	ownerOf ownerFinder
-	still   map[string]time.Duration // by member id
+	still   map[string]time.Duration    // by member id
+	moves   map[string][]condition.Move // by member id; those with the most lag first
 }
 
-// memberProgressOf looks at all offsets of a group, also at those that the reader may not see.
-func (s *shard) memberProgressOf(g anyGroup, nowMs int64) *memberProgress {
-	p := &memberProgress{ownerOf: g.owners(), still: map[string]time.Duration{}}
+// movesPerMember bounds the reads of the logs that tell whether a member replays old records.
+const movesPerMember = 8
+
+// memberProgressOf looks at all offsets of a group, also at those that the reader may not see. It notes moves only
+// in the partitions that ends has.
+func (s *shard) memberProgressOf(g anyGroup, ends Ends, nowMs int64) *memberProgress {
+	p := &memberProgress{ownerOf: g.owners(), still: map[string]time.Duration{}, moves: map[string][]condition.Move{}}
 	for _, t := range s.offsets.committed[g.groupID()].topics {
 		for i, e := range t.entries {
 			member := p.ownerOf(t.topic, e.partition).Member
@@ -62,13 +69,24 @@ func (s *shard) memberProgressOf(g anyGroup, nowMs int64) *memberProgress {
 			if known, ok := p.still[member]; !ok || still < known {
 				p.still[member] = still
 			}
+			end, isKnown := ends[t.topic][e.partition]
+			if isKnown && still < condition.BehindAfter && e.offset > 0 {
+				p.addMove(member, condition.Move{Topic: t.topic, Partition: e.partition, Offset: e.offset, Lag: end - e.offset, Ago: still})
+			}
 		}
 	}
 	return p
+}
+
+func (p *memberProgress) addMove(member string, m condition.Move) {
+	moves := append(p.moves[member], m)
+	slices.SortStableFunc(moves, func(a, b condition.Move) int { return cmp.Compare(b.Lag, a.Lag) })
+	p.moves[member] = moves[:min(len(moves), movesPerMember)]
 }
 
 // addOwner completes a backlog.
 func (p *memberProgress) addOwner(b *condition.Backlog) {
 	b.Owner = p.ownerOf(b.Topic, b.Partition)
 	b.OwnerStill = p.still[b.Owner.Member]
+	b.OwnerMoves = p.moves[b.Owner.Member]
 }

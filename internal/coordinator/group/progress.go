@@ -143,9 +143,9 @@ func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[
 func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) condition.GroupProgress {
 	p := summarize(g.groupID(), events, nowMs)
 	p.Members = g.memberCount()
-	list := shortlist[condition.Backlog]{perOrder: partitionsPerOrder}
+	list := shortlist[*condition.Backlog]{perOrder: partitionsPerOrder}
 	isFirst := true
-	members := sync.OnceValue(func() *memberProgress { return s.memberProgressOf(g, nowMs) }) // few groups need it
+	members := sync.OnceValue(func() *memberProgress { return s.memberProgressOf(g, ends, nowMs) }) // few groups need it
 	s.eachOffset(g, ends, nowMs, func(topic string, e offsetEntry, end, stillMs int64) {
 		still := duration.Millis(stillMs)
 		if isFirst || still < p.Still {
@@ -158,11 +158,11 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 			if still >= condition.BehindAfter {
 				members().addOwner(&b)
 			}
-			list.offer(ranked[condition.Backlog]{b, end - e.offset, stillRank(b)})
+			list.offer(ranked[*condition.Backlog]{&b, end - e.offset, stillRank(b)})
 		}
 	})
 	for _, c := range list.chosen() {
-		p.Backlogs = append(p.Backlogs, c.item)
+		p.Backlogs = append(p.Backlogs, *c.item)
 	}
 	return p
 }

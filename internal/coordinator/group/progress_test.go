@@ -131,9 +131,9 @@ func TestAnOffsetThatMovesExcusesOnlyItsOwnMember(t *testing.T) {
 	}
 	got := make([]string, 4)
 	for _, b := range s.progressOf(g, nil, Ends{"t": {0: 9, 1: 9, 2: 9, 3: 9}}, nowMs).Backlogs {
-		got[b.Partition] = fmt.Sprint(b.Owner.Member, " ", b.OwnerStill)
+		got[b.Partition] = fmt.Sprint(b.Owner.Member, " ", b.OwnerStill, " ", b.OwnerMoves)
 	}
-	if want := []string{"replays 3s", " 0s", "hangs 1m30s", "hangs 1m30s"}; !slices.Equal(got, want) {
+	if want := []string{"replays 3s [{t 1 1 8 3s}]", " 0s []", "hangs 1m30s []", "hangs 1m30s []"}; !slices.Equal(got, want) {
 		t.Errorf("the owners and their times are %q, want %q", got, want)
 	}
 }
