@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"path"
 	"testing"
@@ -205,5 +206,38 @@ func TestATombstoneThatIsHeldForAReplicaCostsNoPassesMeanwhile(t *testing.T) {
 	c.expectInFiles("after the hold", "customer-42", false)
 	if passes := c.m.CleanerStats().Passes; passes != 3 { // one sets the horizon, one holds, and one removes
 		t.Errorf("%d passes", passes)
+	}
+}
+
+func TestATrickleOfDeletionsCostsTwoPassesForEachDeadline(t *testing.T) {
+	c := newCompactingNode(t, map[string]string{
+		"max.compaction.lag.ms": "3600000", "delete.retention.ms": "120000", "segment.ms": "30000",
+		"internal.segment.bytes": "1073741824", "min.cleanable.dirty.ratio": "0.5",
+	}, defaultBackoff)
+	l := c.log("t")
+	c.putAhead(l, "other", bytes.Repeat([]byte("kept"), 10_000), 0)
+	c.putAhead(l, "first", nil, 0)
+	trickle := func(minutes int) {
+		for i := range minutes {
+			c.w.RunFor(time.Minute)
+			c.putAhead(l, fmt.Sprint("deleted-", i), nil, 0)
+		}
+	}
+	trickle(5)
+	c.expectInFiles("after the first pass and delete.retention.ms", "first", false)
+	c.putAhead(l, "customer-42", []byte("address"), 0)
+	c.putAhead(l, "customer-42", nil, 0)
+	before := c.m.CleanerStats().Passes
+	trickle(50)
+	if passes := c.m.CleanerStats().Passes - before; passes != 0 {
+		t.Errorf("%d passes before the deadline", passes)
+	}
+	trickle(11)
+	c.expectInFiles("after the deadline", "address", false)
+	trickle(3)
+	c.expectInFiles("after the deadline and delete.retention.ms", "customer-42", false)
+	trickle(30)
+	if passes := c.m.CleanerStats().Passes - before; passes != 2 {
+		t.Errorf("%d passes for one deadline", passes)
 	}
 }

@@ -152,8 +152,12 @@ func (s *selection) assess(l *storage.Log) (next candidate, isDirty bool) {
 	s.noteDelay(dirt)
 	next = candidate{log: l, dirt: dirt, failures: s.failuresOf(l)}
 	isOverdue := dirt.Delay > 0 && dirt.CleanableBytes > 0
-	hasExpired := cfg.HasCompactionDeadline() && described.HasExpiredTombstone(dirt, s.nowMs, l.Absences().HoldFrom(s.env.Monotonic()))
-	return next, (isOverdue || hasExpired || dirt.Ratio() > cfg.MinDirtyRatio) && !s.mustRest(next)
+	isDirty = isOverdue || dirt.Ratio() > cfg.MinDirtyRatio
+	if !isDirty && cfg.HasCompactionDeadline() {
+		next.dirt = compaction.AssessCompacted(described, s.nowMs)
+		isDirty = described.HasExpiredTombstone(next.dirt, s.nowMs, l.Absences().HoldFrom(s.env.Monotonic()))
+	}
+	return next, isDirty && !s.mustRest(next)
 }
 
 func (s *selection) rollAndDescribe(l *storage.Log, cfg *storage.LogConfig) (compaction.Log, error) {

@@ -93,6 +93,18 @@ func Assess(l Log, now int64) Dirt {
 	return d
 }
 
+// AssessCompacted is Assess for a pass that only removes expired tombstones, and so ends with the last segment that has
+// compacted records. If it took newer ones, their tombstones would get a delete horizon, and make the next such pass due.
+func AssessCompacted(l Log, now int64) Dirt {
+	for _, s := range l.Segments {
+		if s.Base >= max(l.Cleaned, l.Start) {
+			l.Stable = min(l.Stable, s.Base)
+			break
+		}
+	}
+	return Assess(l, now)
+}
+
 // delayBeyondMaxLag returns by how many ms the age of the oldest first batch among the segments
 // exceeds maxLag, or 0. A batch is as old as its timestamp or its append, whichever is earlier.
 func delayBeyondMaxLag(dirty []Segment, now, maxLag int64) int64 {
