@@ -153,7 +153,7 @@ func (p *bulkProducer) nextBatch() (number int, ok bool) {
 		p.retries = p.retries[1:]
 		return number, true
 	}
-	if p.stop || p.bytesPerSecond > 0 && p.waitingBytes() < p.batchBytes {
+	if p.stop || p.isWindowFull() || (p.bytesPerSecond > 0 && p.waitingBytes() < p.batchBytes) {
 		return 0, false
 	}
 	bytes := p.batchBytes
@@ -163,6 +163,12 @@ func (p *bulkProducer) nextBatch() (number int, ok bool) {
 	p.takenBytes += bytes
 	p.batches = append(p.batches, bulkBatch{bytes: bytes})
 	return len(p.batches) - 1, true
+}
+
+// isWindowFull reports whether a new batch would make the leader forget one that is in flight, and may need a retry.
+func (p *bulkProducer) isWindowFull() bool {
+	const rememberedBatches = 5
+	return p.idempotent && slices.ContainsFunc(p.sent, func(b sentBatch) bool { return len(p.batches)-b.number >= rememberedBatches })
 }
 
 // waitingBytes returns what the application has written, and the producer has not sent yet.
