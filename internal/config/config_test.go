@@ -243,7 +243,7 @@ func TestEffectiveTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := Layers{Node: n, Cluster: map[string]string{"min.insync.replicas": "2"}}
-	topic := Topic{l, map[string]string{"cleanup.policy": "compact,delete"}}
+	topic := Topic{Layers: l, Own: map[string]string{"cleanup.policy": "compact,delete"}}
 	if got := topic.Long("retention.ms"); got != 7200000 {
 		t.Errorf("retention.ms %d from log.retention.hours", got)
 	}
@@ -257,7 +257,7 @@ func TestEffectiveTopic(t *testing.T) {
 		t.Errorf("flush.ms %d by default", got)
 	}
 	l.Broker = map[string]string{"log.retention.ms": "5"}
-	if got := (Topic{l, nil}).Long("retention.ms"); got != 5 {
+	if got := (Topic{Layers: l}).Long("retention.ms"); got != 5 {
 		t.Errorf("retention.ms %d from the broker's own setting", got)
 	}
 	for _, d := range Defs(ScopeTopic) { // every topic setting has a value or is null, none panics

@@ -57,7 +57,7 @@ func TestStoredRetentionIsNeverZero(t *testing.T) {
 			t.Errorf("log.retention.ms=%q gives %d, want %d", stored, got, want)
 		}
 	}
-	if got := (Topic{Layers{Node: n}, map[string]string{"retention.ms": " -1 "}}).Long("retention.ms"); got != -1 {
+	if got := (Topic{Layers: Layers{Node: n}, Own: map[string]string{"retention.ms": " -1 "}}).Long("retention.ms"); got != -1 {
 		t.Errorf("a topic's retention.ms with blanks gives %d", got)
 	}
 }

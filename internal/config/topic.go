@@ -49,6 +49,7 @@ func (l Layers) OfLogs() map[string]string {
 
 // Topic is the effective configuration of one topic: its own settings over the node's.
 type Topic struct {
+	Name   string // empty for the defaults of a user's topic
 	Layers Layers
 	Own    map[string]string
 }
@@ -57,6 +58,9 @@ type Topic struct {
 func (t Topic) Lookup(key string) (string, bool) {
 	if v, ok := t.Own[key]; ok {
 		return canonicalTopicValue(key, v), true
+	}
+	if v, ok := StateDefault(t.Name, key); ok {
+		return v, true
 	}
 	synonyms := TopicSynonyms(key)
 	for _, s := range synonyms { // a stronger key that is given wins over a weaker one's default

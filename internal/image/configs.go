@@ -71,7 +71,7 @@ func (c *Configs) Layers(node *config.Node) config.Layers {
 
 // Topic returns the effective configuration of a topic on a node.
 func (c *Configs) Topic(node *config.Node, topic string) config.Topic {
-	return config.Topic{Layers: c.Layers(node), Own: c.Get(ResourceTopic, topic)}
+	return config.Topic{Name: topic, Layers: c.Layers(node), Own: c.Get(ResourceTopic, topic)}
 }
 
 // configsDelta holds the changes to the settings since the base image.

@@ -34,7 +34,7 @@ func (n *Node) logsOnFullDisks() []storage.TopicPartition {
 			full = append(full, c.Directory)
 		}
 	}
-	return slices.DeleteFunc(n.logsIn(full...), func(tp storage.TopicPartition) bool { return storage.HoldsClusterState(tp.Topic) })
+	return slices.DeleteFunc(n.logsIn(full...), func(tp storage.TopicPartition) bool { return config.HoldsClusterState(tp.Topic) })
 }
 
 func (n *Node) logsIn(paths ...string) (all []storage.TopicPartition) {

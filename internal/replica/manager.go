@@ -105,7 +105,7 @@ func FromNode(n *config.Node) Config {
 		MoveWindows:           n.Int("alter.log.dirs.replication.quota.window.num"),
 		ThrottleWindows:       n.Int("replication.quota.window.num"),
 		Settings: func(img *image.Image, topic string) config.Topic {
-			return config.Topic{Layers: Layers(n, img), Own: img.Configs.Get(image.ResourceTopic, topic)}
+			return config.Topic{Name: topic, Layers: Layers(n, img), Own: img.Configs.Get(image.ResourceTopic, topic)}
 		},
 	}
 }

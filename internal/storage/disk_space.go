@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/space"
 )
@@ -8,16 +9,6 @@ import (
 // ErrDiskFull is the error of an append that was refused or undone for lack of space. The log stays
 // usable.
 var ErrDiskFull = space.ErrFull
-
-// HoldsClusterState reports whether a topic is needed to consume, to end transactions or to free
-// space. Such a topic may use the disk's reserve.
-func HoldsClusterState(topic string) bool {
-	switch topic {
-	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata":
-		return true
-	}
-	return false
-}
 
 // Volume returns the disk that holds the log, or nil if nobody watches its free space.
 func (l *Log) Volume() *space.Volume { return l.host.space }
@@ -28,7 +19,7 @@ func (l *Log) admit(b []byte, p space.Priority) error {
 	if l.host.space.Admit(p) == nil {
 		return nil
 	}
-	if !HoldsClusterState(l.tp.Topic) {
+	if !config.HoldsClusterState(l.tp.Topic) { // which is needed to consume, to end transactions or to free space
 		for ; len(b) > 0; b = b[record.Batch(b).Length():] {
 			if batch := record.Batch(b); batch.IsLegacy() || !batch.IsControl() {
 				return ErrDiskFull

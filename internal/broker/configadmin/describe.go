@@ -153,7 +153,9 @@ func (d *describer) describeTopic(r *describedResource) {
 		if _, overridden := topic.Own[def.Name]; overridden {
 			synonyms = append(synonyms, synonym(def, def.Name, value, sourceTopic))
 		}
-		if keys := config.TopicSynonyms(def.Name); len(keys) > 0 {
+		if fixed, isFixed := config.StateDefault(topic.Name, def.Name); isFixed {
+			synonyms = append(synonyms, synonym(def, def.Name, fixed, sourceDefault))
+		} else if keys := config.TopicSynonyms(def.Name); len(keys) > 0 {
 			synonyms = append(synonyms, d.nodeSynonyms(keys[0].NodeKey)...)
 		}
 		d.add(r, describedConfig{name: def.Name, def: def, value: value, hasValue: ok, synonyms: synonyms})

@@ -155,3 +155,13 @@ func TestProtectionHoldsAgainstDefaults(t *testing.T) {
 		}
 	}
 }
+
+// A pin would become the topic's own setting, and so delete the state that no default may delete.
+func TestNoDefaultIsPinnedOnTheClustersState(t *testing.T) {
+	m := withFiles(t, "", `{"log.retention.bytes": "1000"}`)
+	m.store(Resource{Broker, ClusterDefault}, config.ProtectedTopicsKey, ".*")
+	pins := m.PinInherited(1, `{"log.retention.bytes": "1"}`, false, slices.Values([]string{"__share_group_state", "orders"}), 10)
+	if len(pins) != 1 {
+		t.Errorf("the pins are %v", Describe(pins))
+	}
+}

@@ -33,7 +33,7 @@ func (m *Manager) UncleanElectionEnabled(topic string) bool {
 
 // DescribeNewTopic returns the effective settings of a topic that is created with the given
 // overrides, sorted by name.
-func (m *Manager) DescribeNewTopic(overrides []Alteration) []protocol.CreateTopicsResponseCreatableTopicConfigs {
+func (m *Manager) DescribeNewTopic(topic string, overrides []Alteration) []protocol.CreateTopicsResponseCreatableTopicConfigs {
 	override := func(key string) (string, bool) {
 		for _, a := range overrides {
 			if a.Key == key {
@@ -50,7 +50,7 @@ func (m *Manager) DescribeNewTopic(overrides []Alteration) []protocol.CreateTopi
 		}
 		entry := protocol.NewCreateTopicsResponseCreatableTopicConfigs()
 		entry.Name, entry.IsSensitive = def.Name, def.Sensitive()
-		entry.Value, entry.ConfigSource = m.effective(def, override)
+		entry.Value, entry.ConfigSource = m.effective(topic, def, override)
 		if entry.IsSensitive {
 			entry.Value = nil
 		}
@@ -62,7 +62,7 @@ func (m *Manager) DescribeNewTopic(overrides []Alteration) []protocol.CreateTopi
 // topicValue returns the effective value of a topic's setting, or "" if that is null.
 func (m *Manager) topicValue(topic, key string) string {
 	res := Resource{Topic, topic}
-	v, _ := m.effective(config.Lookup(config.ScopeTopic, key), func(key string) (string, bool) { return m.value(res, key) })
+	v, _ := m.effective(topic, config.Lookup(config.ScopeTopic, key), func(key string) (string, bool) { return m.value(res, key) })
 	if v == nil {
 		return ""
 	}
@@ -71,9 +71,12 @@ func (m *Manager) topicValue(topic, key string) string {
 
 // effective returns the value of a topic setting and the source of that value. override looks up
 // the topic's own settings.
-func (m *Manager) effective(def *config.Def, override func(key string) (string, bool)) (value *string, source int8) {
+func (m *Manager) effective(topic string, def *config.Def, override func(key string) (string, bool)) (value *string, source int8) {
 	if v, ok := override(def.Name); ok {
 		return new(def.Canonical(v)), sourceTopic
+	}
+	if v, ok := config.StateDefault(topic, def.Name); ok {
+		return &v, sourceDefault
 	}
 	// A topic setting falls back to the node settings that are its synonyms, such as
 	// log.retention.hours for retention.ms. The layers are tried from the highest precedence down.

@@ -125,6 +125,9 @@ func (m *Manager) earlierValue(broker int32, key string) *string {
 
 // dependsOnDefault reports whether the default of one of inheritedKeys decides which records a topic keeps.
 func dependsOnDefault(topic, key string, dynamic dynamicSettings) bool {
+	if config.HoldsClusterState(topic) {
+		return false
+	}
 	res := Resource{Topic, topic}
 	_, hasOwn := dynamic(res, key)
 	cleanupPolicy, hasOwnPolicy := dynamic(res, "cleanup.policy")

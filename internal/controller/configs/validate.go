@@ -176,7 +176,7 @@ func (m *Manager) validateTopic(res Resource, proposed, current map[string]strin
 		return err
 	}
 	p := parsedSettings{set, func(key string) string {
-		v, _ := m.effective(config.Lookup(config.ScopeTopic, key), func(string) (string, bool) { return "", false })
+		v, _ := m.effective(res.Name, config.Lookup(config.ScopeTopic, key), func(string) (string, bool) { return "", false })
 		if v == nil {
 			return ""
 		}

@@ -146,7 +146,7 @@ func (m *Manager) createTopic(t *creatableTopic,
 	result = protocol.NewCreateTopicsResponseCreatableTopicResult()
 	result.Name, result.TopicId, result.ErrorMessage = t.Name, id, nil
 	result.NumPartitions, result.ReplicationFactor = int32(len(partitions)), int16(len(partitions[0].Replicas))
-	result.Configs = m.configs.DescribeNewTopic(alterations)
+	result.Configs = m.configs.DescribeNewTopic(t.Name, alterations)
 	return records, result, nil
 }
 
