@@ -18,6 +18,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -214,6 +216,20 @@ func TestAReplicaMovesBetweenDirectories(t *testing.T) {
 	})
 	w.fill(1)
 	w.do(func() { w.partition().expectEnd(t, 81) })
+}
+
+func TestAMoveCheckpointsTheHighWatermarkBeforeItEnds(t *testing.T) {
+	w := newMoving(t)
+	tp := TopicPartition{Topic: "t"}
+	for _, path := range []string{"/b", "/a", "/b"} { // all in one round of late checkpoints
+		w.fill(5)
+		w.do(func() { must(t, w.MoveTo(tp, path)) })
+		w.sim.RunUntil(time.Second, func() bool { return w.logs.PathOf(tp, false) == path })
+		offsets, err := checkpoint.ReadOffsets(w.node.FS(), path+"/"+layout.HighWatermarkCheckpoint)
+		if want := w.partition().Log().EndOffset(); err != nil || offsets[tp] != want {
+			t.Errorf("%s lists high watermark %d, not %d: %v", path, offsets[tp], want, err)
+		}
+	}
 }
 
 func (p *Partition) expectEnd(t testing.TB, end int64) {

@@ -249,13 +249,7 @@ func TestANewLogDoesNotWaitForALateCheckpoint(t *testing.T) {
 
 func TestARoundOfMovesWritesEachCheckpointOnce(t *testing.T) {
 	w := newWideTopic(t, nil, nil)
-	w.do(func() { w.move(w.logs[0]) })
-	w.w.RunFor(10 * time.Millisecond)
-	if got := w.entries("/b/" + layout.HighWatermarkCheckpoint)[w.logs[0].TopicPartition()]; got != wideRecords {
-		t.Errorf("after the first move, the checkpoint has high watermark %d", got)
-	}
-	w.resetCounts()
-	for _, l := range w.logs[1:] {
+	for _, l := range w.logs {
 		w.do(func() { w.move(l) })
 	}
 	if l := w.Log(w.logs[0].TopicPartition()); l.CheckpointedRecoveryPoint() > 0 {
@@ -270,6 +264,67 @@ func TestARoundOfMovesWritesEachCheckpointOnce(t *testing.T) {
 	if left, moved := w.entries(all[0]), w.entries(all[1]); len(left) > 0 || len(moved) != widePartitions {
 		t.Errorf("/a lists %d logs, and /b %d", len(left), len(moved))
 	}
+}
+
+func TestMovesThatHaveCaughtUpShareOneCheckpointOfTheirHighWatermarks(t *testing.T) {
+	w := newWideTopic(t, nil, nil)
+	w.do(func() {
+		for _, l := range w.logs {
+			future, err := w.OpenFuture(l.TopicPartition(), "/b", w.settings)
+			w.must(err)
+			w.appendRecords(future)
+		}
+		for _, l := range w.logs {
+			w.must(w.CheckpointFuture(l.TopicPartition(), wideRecords))
+			_, err := w.Replace(l.TopicPartition())
+			w.must(err)
+		}
+	})
+	w.expectOneWriteOf("/b/" + layout.HighWatermarkCheckpoint)
+	w.again()
+	for _, l := range w.logs {
+		if got := w.Log(l.TopicPartition()).HighWatermark(); got != wideRecords {
+			t.Fatalf("%s has high watermark %d", l.TopicPartition(), got)
+		}
+	}
+}
+
+func TestACheckpointDuringTheEndOfAMoveListsTheLog(t *testing.T) {
+	m, tp := newManaged(t, nil), storage.TopicPartition{Topic: "t"}
+	onSync := func() {}
+	m.wrap = func(e env.Env) env.Env { return syncHookEnv{e, func() { onSync() }} }
+	m.again()
+	m.do(func() {
+		m.fill(m.create(tp, 1, 1), 3)
+		future, err := m.OpenFuture(tp, "/b", storagetest.TopicSettings(storagetest.NodeSettings(t))("t"))
+		m.must(err)
+		m.fill(future, 3)
+		onSync = func() {
+			if m.Log(tp) == nil && m.Future(tp) == nil {
+				onSync = func() {}
+				m.must(m.CheckpointHighWatermarks())
+			}
+		}
+		_, err = m.Replace(tp)
+		m.must(err)
+	})
+	m.again()
+	if got := m.Log(tp).HighWatermark(); got != 3 {
+		t.Errorf("the high watermark is %d", got)
+	}
+}
+
+// syncHookEnv calls onSync before each fsync.
+type syncHookEnv struct {
+	env.Env
+	onSync func()
+}
+
+func (e syncHookEnv) FS() env.FS {
+	return siteFS{e.Env.FS(), func() bool {
+		e.onSync()
+		return false
+	}}
 }
 
 func TestDeletedRecordsStayDeletedAfterAMoveAndACrash(t *testing.T) {

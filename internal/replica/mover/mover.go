@@ -33,6 +33,8 @@ type Replica interface {
 	Throttle() *throttle.Throttle
 	// Copy copies up to about limit bytes into the future log, and charges them to the throttle.
 	Copy(check *logcopy.Check, limit int) (bytes int, caughtUp bool, err error)
+	// Checkpoint makes sure that the future log has at least this high watermark after a crash.
+	Checkpoint(highWatermark int64) error
 	// Replace copies the remaining records, and makes the future log the replica's log. replaced is
 	// false if the future log cannot catch up yet.
 	Replace(check *logcopy.Check, limit int) (replaced bool, err error)
@@ -79,6 +81,9 @@ type move struct {
 	report       reportState
 	backoffUntil time.Duration
 	check        logcopy.Check
+	// committed is the future log's high watermark when the controller accepted the report. Checkpointing a
+	// later one would take a write for each move of a busy partition.
+	committed int64
 }
 
 // reportState is what the controller knows about a move.
@@ -215,6 +220,7 @@ func (m *Mover) reportFutureDirectory(mv *move) {
 		m.queue.Post("directory accepted", func() {
 			if mv.report == reportSent {
 				mv.report, mv.backoffUntil = reportAccepted, 0
+				mv.committed = mv.future.HighWatermark()
 				m.postStep()
 			}
 		})
@@ -225,6 +231,10 @@ func (m *Mover) reportFutureDirectory(mv *move) {
 func (m *Mover) finish(mv *move) {
 	// Flush most of the future log now, so that Replace holds the partition's lock only briefly.
 	if err := mv.future.Flush(); err != nil {
+		m.onError(mv, err)
+		return
+	}
+	if err := mv.replica.Checkpoint(mv.committed); err != nil {
 		m.onError(mv, err)
 		return
 	}

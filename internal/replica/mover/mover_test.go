@@ -55,6 +55,7 @@ func (r *replica) Name() storage.TopicPartition { return r.log.TopicPartition() 
 func (r *replica) FutureDirectory() uuid.UUID   { return futureDir }
 func (r *replica) Throttle() *throttle.Throttle { return r.throttle }
 func (r *replica) SetFutureReported(bool)       {}
+func (r *replica) Checkpoint(int64) error       { return nil }
 
 func (r *replica) Directory() (uuid.UUID, bool) {
 	if r.log == r.future {

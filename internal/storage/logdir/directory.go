@@ -33,6 +33,7 @@ type directory struct {
 	// may still list.
 	staleEntries map[string]map[storage.TopicPartition]struct{}
 	late         lateCheckpoints
+	arriving     *entry // see beginArrival
 
 	journal      atomic.Pointer[journal.Journal] // nil until the logs are loaded, and if the node keeps none
 	keptJournals []string                        // paths; used by Load, and then on the Manager's queue
@@ -48,6 +49,8 @@ type directory struct {
 	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
 	// listedStarts is what this process has last written to log-start-offset-checkpoint; guarded by checkpointMu.
 	listedStarts map[storage.TopicPartition]int64
+	// listedFutures is the same for the high watermarks of the future logs.
+	listedFutures map[*storage.Log]int64
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
 	// marker must keep their old contents.
 	loaded atomic.Bool

@@ -176,9 +176,20 @@ func (m *Manager) CheckpointHighWatermarks() error {
 }
 
 func (m *Manager) writeHighWatermarks(d *directory) error {
-	return m.writeOffsets(d, layout.HighWatermarkCheckpoint, func(l *storage.Log) (int64, bool) {
-		return l.HighWatermark(), true
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	futures := map[*storage.Log]int64{}
+	err := m.writeOffsetsLocked(d, layout.HighWatermarkCheckpoint, func(l *storage.Log) (int64, bool) {
+		highWatermark := l.HighWatermark()
+		if m.Future(l.TopicPartition()) == l {
+			futures[l] = highWatermark
+		}
+		return highWatermark, true
 	})
+	if err == nil {
+		d.listedFutures = futures
+	}
+	return err
 }
 
 func (m *Manager) writeRecoveryPoints(d *directory) error {
@@ -258,6 +269,9 @@ func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.L
 func (m *Manager) writeOffsetsLocked(d *directory, name string, offset func(*storage.Log) (int64, bool)) error {
 	m.mu.Lock()
 	entries := m.sortedLocked()
+	if e := d.arriving; e != nil && d.logs[e.log.TopicPartition()] == nil {
+		entries = append(entries, e)
+	}
 	delete(d.late.outdated, name)
 	delete(d.staleEntries, name) // safe before the write, because a failed write takes the directory offline
 	m.mu.Unlock()

@@ -36,12 +36,6 @@ func (m *Manager) checkpointLater(d *directory, name string) {
 	}
 }
 
-func (m *Manager) isInRound(d *directory) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return d.late.timer != nil
-}
-
 // checkRoundAfter is called with mu held.
 func (m *Manager) checkRoundAfter(d *directory, wait time.Duration) {
 	d.late.timer = m.queue.After(wait, "late checkpoints", func() {

@@ -118,6 +118,36 @@ func (m *Manager) DropFuture(tp storage.TopicPartition) error {
 	return m.remove(tp, futureLog, layout.DeleteDirSuffix, "its move between directories was cancelled")
 }
 
+// CheckpointFuture runs before Replace. It rewrites the high watermark checkpoint of a future log's directory, unless
+// the log's entry is at least atLeast. Without that entry, a leader serves nothing after a crash until its followers
+// return. One write lists all future logs, so it also serves the other moves that have caught up.
+func (m *Manager) CheckpointFuture(tp storage.TopicPartition, atLeast int64) error {
+	e := m.find(tp, futureLog)
+	if e == nil || m.Stopped() || e.dir.listedHighWatermark(e.log) >= atLeast || !m.canCheckpoint(e.dir) {
+		return nil
+	}
+	return m.failOnCheckpointError(e.dir, m.writeHighWatermarks(e.dir))
+}
+
+func (d *directory) listedHighWatermark(future *storage.Log) int64 {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	return d.listedFutures[future]
+}
+
+// beginArrival unregisters a closed future log. Until end is called, its directory's checkpoints still list it, because
+// opening it as the current log takes several fsyncs. changesMu is held.
+func (m *Manager) beginArrival(future *entry) (end func()) {
+	setArriving := func(e *entry) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		future.dir.arriving = e
+	}
+	setArriving(future)
+	m.unregister(future.log.TopicPartition(), futureLog)
+	return func() { setArriving(nil) }
+}
+
 // Replace makes the future log the current one, and returns the log that the partition now has. If
 // the destination directory fails, that is the old log. An error means that the partition has no
 // log left. The caller must ensure that the two logs have the same records and are not in use.
@@ -138,7 +168,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	if err := current.log.MoveTo(deletedPath); err != nil {
 		m.fail(current.dir, err) // continue, because the future log has all the records
 	}
-	m.unregister(tp, futureLog)
+	defer m.beginArrival(future)()
 	l, err := r.open(future.dir, future.log.Dir(), true /* clean */)
 	if err != nil {
 		m.fail(future.dir, err)
@@ -188,21 +218,11 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 }
 
 // checkpointMove has the checkpoints of both directories rewritten after the round of moves. A start offset that the
-// segments do not show cannot wait that long, because a crash would bring deleted records back. The first move of a round
-// also writes its high watermark at once. Without it, a leader serves nothing after a crash until its followers return.
+// segments do not show cannot wait that long, because a crash would bring deleted records back.
 func (m *Manager) checkpointMove(l *storage.Log, from, to *directory) {
-	isFirst := !m.isInRound(to)
 	for _, f := range offsetFiles {
 		m.checkpointLater(from, f.name)
 		m.checkpointLater(to, f.name)
-	}
-	if isFirst {
-		m.queue.Post("high watermark after a move", m.onDirectories(func(d *directory) error {
-			if d != to {
-				return nil
-			}
-			return m.writeHighWatermarks(d)
-		}))
 	}
 	start := l.StartOffset()
 	if l.Config().Tier == nil && start == l.Segments()[0].Base {
@@ -261,7 +281,7 @@ func (m *Manager) promote(e *entry) error {
 	if err := e.log.Close(); err != nil {
 		return err
 	}
-	m.unregister(e.log.TopicPartition(), futureLog)
+	defer m.beginArrival(e)()
 	r := replacement{m: m, old: e, end: e.log.EndOffset()}
 	l, err := r.open(e.dir, e.log.Dir(), true /* clean */)
 	if err == nil {
