@@ -17,7 +17,7 @@ func (n *brokerRole) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 	o := report.Options{
 		Network: n.reportNetwork(), BrokerEpoch: n.brokerEpoch, Conditions: n.conditions,
 		ReportLogs: n.reportsLogs(), Replicas: n.replicas, Image: n.broker.Image, LogDirs: n.logs.DirectoryIDs(),
-		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading,
+		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading, SlowCheckpoint: n.logs.Stalls.SlowCheckpoint,
 		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.Lifecycle().HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
 	}
 	if n.asController != nil {

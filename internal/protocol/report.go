@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"encoding/binary"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +54,23 @@ type BrokerHealth struct {
 	HandOvers []PartitionID
 	// Released travels in a tagged field.
 	Released Handovers
+	// SlowCheckpoint is how long a recent write of a checkpoint file took, or 0 if all were quick. It travels in a tagged field.
+	SlowCheckpoint time.Duration
+}
+
+// slowCheckpointTag is the tagged field of a ReportRequest that has BrokerHealth.SlowCheckpoint.
+const slowCheckpointTag = 20372
+
+func (h *BrokerHealth) slowCheckpointTags() []wire.Tag {
+	if h.SlowCheckpoint == 0 {
+		return nil
+	}
+	return []wire.Tag{{Number: slowCheckpointTag, Value: binary.BigEndian.AppendUint64(nil, uint64(h.SlowCheckpoint))}}
+}
+
+func (h *BrokerHealth) decodeSlowCheckpoint(d *wire.Decoder) (ok bool) {
+	h.SlowCheckpoint = time.Duration(d.Int64())
+	return !d.Failed()
 }
 
 // SilentLeader is a leader whose response to a fetch is overdue.
@@ -148,7 +167,7 @@ func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
 		}
 		e.EndTag(start)
 	}
-	e.EndTags(&tags, append(h.Released.tags(), m.startEvidenceTags()...))
+	e.EndTags(&tags, slices.Concat(h.Released.tags(), m.startEvidenceTags(), h.slowCheckpointTags()))
 	return e.Result("ReportRequest", version)
 }
 
@@ -207,6 +226,9 @@ func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
 		}
 		if tag.Number == startEvidenceTag && !m.decodeStartEvidence(wire.NewDecoder(tag.Value)) {
 			d.Fail("malformed evidence of log start offsets")
+		}
+		if tag.Number == slowCheckpointTag && !h.decodeSlowCheckpoint(wire.NewDecoder(tag.Value)) {
+			d.Fail("malformed time of a checkpoint")
 		}
 	}
 	if d.Failed() {

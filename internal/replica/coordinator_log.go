@@ -84,9 +84,9 @@ func (l *CoordinatorLog) AppendAsLeader(leaderEpoch int32, batch record.Batch) (
 // DurableEnd returns the offset below which all records survive a power cut.
 func (l *CoordinatorLog) DurableEnd() int64 { return l.log().DurableEnd() }
 
-// FlushTo blocks until the records below end are durable. Producers wait for it and it has little to write,
-// so it counts as a stall of the disk, and uses the directory's journal if there is one.
-func (l *CoordinatorLog) FlushTo(end int64) error { return l.p.flushTo(end, Log.GroupFlush) }
+// FlushTo blocks until the records below end are durable. It has little to write, so it uses the directory's
+// journal if there is one. Only the coordinator waits for it.
+func (l *CoordinatorLog) FlushTo(end int64) error { return l.p.flushTo(end, Log.GroupFlushAlone) }
 
 // MaxBatchBytes returns the size of the largest batch that the partition accepts.
 func (l *CoordinatorLog) MaxBatchBytes() int { return l.log().MaxBatchBytes() }

@@ -163,6 +163,19 @@ func TestFaultsThatDemoteNobody(t *testing.T) {
 			}
 			return nil
 		},
+		"all disks are slow, and only one has work that waits for it": func(r *clusterRun, leader *Member) error {
+			for range 30 {
+				end := stallDisk(leader)
+				for range 10 { // the simulator's own checkpoints take no time
+					for _, m := range r.Brokers() {
+						m.Node.Logs().Stalls.Meter(FirstDir).NoteCheckpoint(2 * time.Second)
+					}
+					r.RunFor(100 * time.Millisecond)
+				}
+				end()
+			}
+			return nil
+		},
 		"the leader loses power": func(_ *clusterRun, leader *Member) error {
 			leader.Machine.Crash()
 			return nil

@@ -86,7 +86,10 @@ func GroupFlushAll(e env.Env, logs []*Log, failed func(i int, err error)) {
 		if s.link == nil {
 			continue
 		}
-		if err := logs[i].await(s); err != nil {
+		generation := logs[i].host.stalls.Begin()
+		err := logs[i].await(s)
+		logs[i].host.stalls.End(generation)
+		if err != nil {
 			failed(i, err)
 		}
 	}
@@ -169,7 +172,6 @@ func (link *journalLink) add(b []byte, end int64) error {
 
 // await waits until a staged flush is durable.
 func (l *Log) await(s stagedFlush) error {
-	defer l.host.stalls.End(l.host.stalls.Begin())
 	err := s.wait()
 	if err != nil {
 		l.mu.Lock()

@@ -114,6 +114,7 @@ func (r *Reporter) health() (h protocol.BrokerHealth, hasSymptoms bool) {
 
 	disk, overdue := r.Stall(), r.HeartbeatOverdue()
 	h.Stall, h.WorstStall, h.SlowDisk = disk.Current, disk.Worst, disk.Slow
+	h.SlowCheckpoint = r.SlowCheckpoint()
 	h.SilentLeaders = r.SilentLeaders(noticeable)
 	r.showUnreachable(overdue)
 	// With one voter, there is no standby that could help.
@@ -125,7 +126,8 @@ func (r *Reporter) health() (h protocol.BrokerHealth, hasSymptoms bool) {
 			}
 		}
 	}
-	return h, needsStandby || h.SlowDisk || max(h.Stall, h.WorstStall) >= noticeable || len(h.SilentLeaders)+len(h.HandOvers) > 0
+	hasSlowDisk := h.SlowDisk || h.SlowCheckpoint > 0 || max(h.Stall, h.WorstStall) >= noticeable
+	return h, needsStandby || hasSlowDisk || len(h.SilentLeaders)+len(h.HandOvers) > 0
 }
 
 // showDemotion keeps the broker's own condition, and reports whether a controller says that the broker

@@ -37,6 +37,7 @@ type Options struct {
 	// The sources of the health report must not block. HeartbeatOverdue returns how long ago the
 	// response to a heartbeat was due, or 0.
 	Stall            func() stall.Reading
+	SlowCheckpoint   func() time.Duration
 	SilentLeaders    func(atLeast time.Duration) []protocol.SilentLeader
 	HeartbeatOverdue func() time.Duration
 	OnFullDisks      func() []protocol.PartitionID // the replicas that other brokers should lead for lack of space

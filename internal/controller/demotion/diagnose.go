@@ -15,6 +15,10 @@ const (
 	sickAfter    = 3 * time.Second
 )
 
+// These bound the waits on a sound disk, in writes of a checkpoint file, which take two fsyncs each. An append that
+// rolls takes several fsyncs, and the end of a move between directories blocks a partition's fetches for many.
+const checkpointsPerAppend, checkpointsPerMove = 3, 10
+
 // minWitnesses keeps one broker with a broken network from getting the leaders demoted.
 const minWitnesses = 2
 
@@ -35,6 +39,8 @@ type Diagnosis struct {
 	Unreachable bool
 	// ReportedAt is when the oldest of the followers' reports arrived, if Unreachable is set.
 	ReportedAt time.Duration
+	// MayBeShared is set if another broker's disk is as slow, so the idle brokers' disks may be too.
+	MayBeShared bool
 }
 
 // Diagnose returns a diagnosis for each broker that looks sick. No diagnosis has a Reason if half of
@@ -43,17 +49,12 @@ type Diagnosis struct {
 func Diagnose(brokers []Broker, followers func(leader int32) int) map[int32]Diagnosis {
 	sick := map[int32]Diagnosis{}
 	for _, b := range brokers {
-		switch h := &b.Health; {
-		case h.Stall >= sickAfter:
-			sick[b.ID] = Diagnosis{Reason: "an append to its disk hangs"}
-		case h.SlowDisk:
-			sick[b.ID] = Diagnosis{Reason: "appends to its disk are very slow"}
-		default:
-			if d, ok := diagnoseSilence(b.ID, brokers, followers); ok {
-				sick[b.ID] = d
-			} else if max(h.Stall, h.WorstStall) >= suspectAfter {
-				sick[b.ID] = Diagnosis{}
-			}
+		if d, ok := diagnoseDisk(b, brokers); ok {
+			sick[b.ID] = d
+		} else if d, ok := diagnoseSilence(b, brokers, followers); ok {
+			sick[b.ID] = d
+		} else if max(b.Health.Stall, b.Health.WorstStall) >= suspectAfter {
+			sick[b.ID] = Diagnosis{}
 		}
 	}
 	if 2*len(sick) >= len(brokers) {
@@ -64,17 +65,50 @@ func Diagnose(brokers []Broker, followers func(leader int32) int) map[int32]Diag
 	return sick
 }
 
+// diagnoseDisk reports whether a broker's appends wait for longer than the other brokers' disks would make them.
+func diagnoseDisk(b Broker, brokers []Broker) (d Diagnosis, isSick bool) {
+	var wait time.Duration
+	switch h := &b.Health; {
+	case h.Stall >= sickAfter:
+		d.Reason = "an append to its disk hangs"
+		wait = h.Stall
+	case h.SlowDisk:
+		d.Reason = "appends to its disk are very slow"
+		wait = h.WorstStall
+	default:
+		return Diagnosis{}, false
+	}
+	others, areHalf := countSlowDisks(b, wait/checkpointsPerAppend, brokers)
+	d.MayBeShared = others > 0
+	return d, !areHalf
+}
+
+// countSlowDisks counts the brokers, other than the one that waits, that take longer than the given time for a checkpoint.
+// If they and it are half of the brokers, its wait follows from its work, and would move with that work.
+func countSlowDisks(waiter Broker, checkpoint time.Duration, brokers []Broker) (others int, areHalf bool) {
+	checkpoint = max(checkpoint, waiter.Health.SlowCheckpoint/2) // a merely busy disk does not excuse a much slower one
+	for _, b := range brokers {
+		if b.ID != waiter.ID && b.Health.SlowCheckpoint > checkpoint {
+			others++
+		}
+	}
+	return others, others > 0 && 2*(others+1) >= len(brokers)
+}
+
 // diagnoseSilence reports whether most of a leader's followers get no response from it.
-func diagnoseSilence(leader int32, brokers []Broker, followers func(leader int32) int) (d Diagnosis, looksSick bool) {
+func diagnoseSilence(leader Broker, brokers []Broker, followers func(leader int32) int) (d Diagnosis, looksSick bool) {
 	var witnesses []int32 // have waited for sickAfter
 	waiting := 0
 	for _, b := range brokers {
-		i := slices.IndexFunc(b.Health.SilentLeaders, func(l protocol.SilentLeader) bool { return l.Broker == leader })
-		if i < 0 || b.ID == leader || b.Health.SilentLeaders[i].Overdue < suspectAfter {
+		i := slices.IndexFunc(b.Health.SilentLeaders, func(l protocol.SilentLeader) bool { return l.Broker == leader.ID })
+		if i < 0 || b.ID == leader.ID || b.Health.SilentLeaders[i].Overdue < suspectAfter {
 			continue
 		}
 		waiting++
-		if b.Health.SilentLeaders[i].Overdue >= sickAfter {
+		overdue := b.Health.SilentLeaders[i].Overdue
+		_, areHalfSlow := countSlowDisks(leader, overdue/checkpointsPerMove, brokers)
+		mayBeMoving := areHalfSlow && leader.Health.SlowCheckpoint > 0
+		if overdue >= sickAfter && !mayBeMoving {
 			if len(witnesses) == 0 || b.ReportedAt < d.ReportedAt {
 				d.ReportedAt = b.ReportedAt
 			}
@@ -84,7 +118,7 @@ func diagnoseSilence(leader int32, brokers []Broker, followers func(leader int32
 	if waiting < minWitnesses {
 		return Diagnosis{}, false
 	}
-	total := followers(leader)
+	total := followers(leader.ID)
 	d.Unreachable = true
 	if len(witnesses) >= minWitnesses && 2*len(witnesses) > total {
 		d.Reason = fmt.Sprintf("brokers %v get no response to their fetches from it", witnesses)

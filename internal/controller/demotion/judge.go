@@ -15,6 +15,9 @@ const (
 	// confirmAfter is how long a diagnosis must hold before it becomes a verdict. In that time the
 	// reports of the other brokers arrive, also at a controller that has just become active.
 	confirmAfter = time.Second
+	// confirmSharedAfter takes its place for a slowness that all disks may share. An idle broker writes a
+	// checkpoint, and so measures its disk, once a minute.
+	confirmSharedAfter = 70 * time.Second
 	// A verdict outlasts its evidence by verdictHold, so that it does not flap.
 	verdictHold = 5 * time.Second
 	// After a verdict, other replicas are preferred as leaders. This probation doubles with each
@@ -170,6 +173,9 @@ func (c *brokerCase) confirm(b Broker, d Diagnosis, now time.Duration) bool {
 	}
 	if d.Unreachable && (c.aliveAt == 0 || d.ReportedAt < c.aliveAt+confirmAfter) {
 		return false
+	}
+	if d.MayBeShared {
+		return now-c.diagnosedAt >= confirmSharedAfter
 	}
 	return now-c.diagnosedAt >= confirmAfter
 }

@@ -288,5 +288,7 @@ func (m *Manager) writeOffsetsLocked(d *directory, name string, offset func(*sto
 	if err := m.failure(d); err != nil {
 		return fmt.Errorf("write %s: the directory is offline: %w", filepath.Join(d.Path, name), err)
 	}
+	began := m.env.Monotonic()
+	defer func() { d.stalls.NoteCheckpoint(m.env.Monotonic() - began) }()
 	return d.checkpointBuffer.Write(m.fsys, filepath.Join(d.Path, name))
 }

@@ -160,6 +160,8 @@ type Meter struct {
 	stuckTicks int32
 	history    [historyTicks]int32 // a ring of stuckTicks
 	ticks      int
+
+	checkpoints checkpoints
 }
 
 // Generation is what Begin returns and End takes. Its lowest bit is the generation, and the rest is the

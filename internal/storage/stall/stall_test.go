@@ -51,3 +51,37 @@ func TestSlowNeedsLongAppendsForMostOfTheWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestALoneWaitCountsIfItHangsOrTheDisksHaveBeenCompared(t *testing.T) {
+	world, monitor := newMonitor()
+	meter := monitor.NewMeter("/a")
+	waitFor := func(each, all time.Duration, hasSlowCheckpoints bool) Reading {
+		for range all / each {
+			if hasSlowCheckpoints {
+				meter.NoteCheckpoint(2 * each)
+			}
+			_ = meter.CountLoneWait(func() error {
+				world.RunFor(each)
+				return nil
+			})
+		}
+		return monitor.Reading()
+	}
+	if got := waitFor(time.Second, comparedAfter, true); got != (Reading{}) || monitor.SlowCheckpoint() != 2*time.Second {
+		t.Errorf("before the other brokers have measured their disks: %+v, checkpoints of %v", got, monitor.SlowCheckpoint())
+	}
+	if got := waitFor(time.Second, 20*time.Second, true); !got.Slow {
+		t.Errorf("afterwards: %+v", got)
+	}
+	meter.NoteCheckpoint(time.Millisecond)
+	if got := waitFor(time.Second, time.Minute, false); got != (Reading{}) || monitor.SlowCheckpoint() != 0 {
+		t.Errorf("after a quick checkpoint: %+v, checkpoints of %v", got, monitor.SlowCheckpoint())
+	}
+	if got := waitFor(3*Hung, 3*Hung, false); got.Current < Hung {
+		t.Errorf("a wait that hangs: %+v", got)
+	}
+	world.RunFor(time.Second)
+	if got := monitor.Reading(); got.Current != 0 {
+		t.Errorf("after its end: %+v", got)
+	}
+}
