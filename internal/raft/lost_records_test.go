@@ -3,6 +3,7 @@ package raft
 import (
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/recovery"
+	"github.com/ottla-io/ottla/internal/record"
 )
 
 // soleVoter is a cluster of one voter, whose metadata log has small segments.
@@ -169,6 +171,47 @@ func TestASoleVoterStartsWithoutItsStoredHighWatermark(t *testing.T) {
 			s.Errorf("the voter does not lead: %v", err)
 		}
 	})
+}
+
+// No checksum covers a batch's base offset, length and leader epoch.
+func TestNoFlippedByteMakesASoleVoterLoseRecords(t *testing.T) {
+	for position := range int64(170) {
+		s := newSoleVoter(t, 1, 0, 0)
+		s.voter.badDisk = true
+		committed := s.damage(func(s *soleVoter, all []string) {
+			s.must(s.voter.node.Disk().Corrupt(all[len(all)-2], position, 1))
+		})
+		if s.restart() != nil {
+			continue
+		}
+		for offset := range committed {
+			region, err := s.voter.q.raftLog.Read(offset, 1)
+			s.must(err)
+			b, err := region.Bytes()
+			region.Release()
+			s.must(err)
+			if len(b) == 0 || record.Batch(b).BaseOffset() > offset {
+				t.Errorf("after damage at byte %d, the voter runs without offset %d", position, offset)
+				break
+			}
+		}
+	}
+}
+
+func TestTheSegmentsAfterAMissingOneAreSaved(t *testing.T) {
+	s := newSoleVoter(t, 1, 0, 0)
+	var later []string
+	s.damage(func(s *soleVoter, all []string) {
+		s.remove(all[1])
+		later = all[2:]
+	})
+	_ = s.restart() // which the other tests check
+	for _, path := range later {
+		isCopy := func(name string) bool { return strings.HasPrefix(name, path) && strings.HasSuffix(name, ".damaged") }
+		if !slices.ContainsFunc(s.voter.node.Disk().Files(), isCopy) {
+			t.Errorf("no copy of %s", path)
+		}
+	}
 }
 
 // The cut log names only the founder, although the quorum has grown to three voters.

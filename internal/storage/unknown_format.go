@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
@@ -40,6 +41,19 @@ func (ld *loader) protectMetadata(i int, position int64) error {
 		return err
 	}
 	return ld.saveFrom(i)
+}
+
+// protectMetadataAfterGap saves a copy of the metadata log's segments after segment i, before recovery
+// deletes them for a gap. A crash can leave an empty segment there, which needs no copy.
+func (ld *loader) protectMetadataAfterGap(i int) error {
+	if !ld.opts.Gapless {
+		return nil
+	}
+	info, err := ld.l.fsys.Stat(ld.segments[i+1].Path(layout.LogSuffix))
+	if err != nil || (info.Size() == 0 && i+2 == len(ld.segments)) {
+		return err
+	}
+	return ld.saveFrom(i + 1)
 }
 
 // saveFrom saves a copy of segment i, and of the later ones unless recovery will set those aside.
