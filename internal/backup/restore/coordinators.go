@@ -76,7 +76,7 @@ func (r *run) warnOfCoordinatorISR(m *source.Metadata) {
 	})
 	minISR, _ := strconv.Atoi(settings[offsetsTopic].Values[key]) // 0 if the user may not read it
 	for _, i := range slices.Sorted(maps.Keys(t.ShrunkISRs)) {
-		if t.ShrunkISRs[i] < min(minISR, t.ReplicationFactor) {
+		if t.ShrunkISRs[i] < min(minISR, t.ReplicasOf(i)) {
 			r.noteOnce(fmt.Sprintf("Warning: %s-%d has fewer in-sync replicas than %s=%d. "+
 				"The offsets of its groups cannot be set until you start the missing brokers.", offsetsTopic, i, key, minISR))
 			return
