@@ -50,11 +50,11 @@ func (fn firstLeaderListener) HandleLeaderChange(l LeaderAndEpoch) {
 
 // refuseLostRecords stops the node. It leaves the stored high watermark, so each start fails alike.
 func (q *Quorum) refuseLostRecords() {
-	q.fault(fmt.Errorf("the metadata log has lost its committed records at offsets %d to %d through a damaged or missing file, "+
+	q.fault(fmt.Errorf("the metadata log has lost its committed records at offsets %d to %d through a damaged or missing file, or a copy made while it ran, "+
 		"and this node is the only voter. Brokers may still have those records: stop all nodes, copy the brokers' metadata directories here, "+
 		"and run ottla metadata-quorum recover --config FILE DIR..., which prints its plan. If the quorum does have other voters, "+
 		"start them first instead. If this is the cluster's only node, remove %s to start without the lost topics, settings and ACLs; "+
-		"first set log.retention.ms=-1 and log.retention.bytes=-1 until you have repeated those changes. "+
+		"first set %s, so that no outdated setting deletes records until you have repeated those changes. "+
 		"See \"A sole voter has lost metadata\" in the manual",
-		q.raftLog.EndOffset(), q.highWatermarkFile.Stored().Offset-1, filepath.Join(q.raftLog.Dir(), raftlog.HighWatermarkName)))
+		q.raftLog.EndOffset(), q.highWatermarkFile.Stored().Offset-1, filepath.Join(q.raftLog.Dir(), raftlog.HighWatermarkName), raftlog.DeletionPause))
 }

@@ -188,8 +188,8 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 	switch {
 	case plan.LostTo() > 0:
 		atRisk = fmt.Sprintf("the committed changes at offsets %d to %d, which none of these directories has.\n"+
-			"Name every broker's directory. If none has them, set log.retention.ms=-1 and log.retention.bytes=-1\n"+
-			"on the brokers until you have repeated those changes", l.EndOffset, plan.LostTo()-1)
+			"Name every broker's directory. If none has them, put\n%s\n"+
+			"into the brokers' files until you have repeated those changes", l.EndOffset, plan.LostTo()-1, raftlog.DeletionPause)
 	case plan.HasMajority():
 		atRisk = "no committed change"
 	case here == voters.Len():

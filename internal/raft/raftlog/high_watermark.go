@@ -75,3 +75,7 @@ func (f *HighWatermarkFile) Close() error {
 	f.file = nil
 	return errors.Join(file.Sync(), file.Close(), f.fsys.SyncDir(filepath.Dir(f.path)))
 }
+
+// DeletionPause has the settings that keep a broker from deleting by metadata that has lost changes. A longer default
+// retention would not do, because a topic's older value and the cluster's default override it.
+const DeletionPause = "log.retention.check.interval.ms=9223372036854775807 and log.cleaner.enable=false"
