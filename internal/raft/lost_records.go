@@ -53,8 +53,8 @@ func (q *Quorum) refuseLostRecords() {
 	q.fault(fmt.Errorf("the metadata log has lost its committed records at offsets %d to %d through a damaged or missing file, or a copy made while it ran, "+
 		"and this node is the only voter. Brokers may still have those records: stop all nodes, copy the brokers' metadata directories here, "+
 		"and run ottla metadata-quorum recover --config FILE DIR..., which prints its plan. If the quorum does have other voters, "+
-		"start them first instead. If this is the cluster's only node, remove %s to start without the lost topics, settings and ACLs; "+
-		"first set %s, so that no outdated setting deletes records until you have repeated those changes. "+
+		"start them first instead. If this is the cluster's only node, first set %s, so that no outdated setting deletes records. "+
+		"Then remove %s to start without the lost topics, settings and ACLs. "+
 		"See \"A sole voter has lost metadata\" in the manual",
-		q.raftLog.EndOffset(), q.highWatermarkFile.Stored().Offset-1, filepath.Join(q.raftLog.Dir(), raftlog.HighWatermarkName), raftlog.DeletionPause))
+		q.raftLog.EndOffset(), q.highWatermarkFile.Stored().Offset-1, raftlog.DeletionPause, filepath.Join(q.raftLog.Dir(), raftlog.HighWatermarkName)))
 }

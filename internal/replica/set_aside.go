@@ -111,8 +111,8 @@ func (p *Partition) saveTail(t tail, s State) {
 		return
 	}
 	state.saved.Store(&t)
-	logger.Warn("Set aside records that may have been committed, because the leader lacks them; read them with ottla dump-log, "+
-		"and remove the directory when you no longer need them", "highWatermark", t.log.HighWatermark(), "dir", dir)
+	logger.Warn("Set aside records that may have been committed, because the leader lacks them; read them with ottla dump-log "+
+		"before retention deletes them, or move the directory elsewhere", "highWatermark", t.log.HighWatermark(), "dir", dir)
 }
 
 func (p *Partition) clearBlockedTruncation() {

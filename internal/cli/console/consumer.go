@@ -55,7 +55,7 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	f.String("max-messages", "", "stop after this `number` of records")
 	f.String("timeout-ms", "", "stop after this many `milliseconds` without a record")
 	f.String("isolation-level", "read_uncommitted", "the isolation `level`; "+
-		"read_committed omits records of open and aborted transactions, and is the default with --json")
+		"read_committed omits records of open and aborted transactions. So does --json by default, but see --exit-at-end")
 	f.String("formatter", formatterPackage+"DefaultMessageFormatter",
 		"the `class` that prints records, of "+strings.TrimSuffix(formatterPackage, ".")+": DefaultMessageFormatter, "+
 			"LoggingMessageFormatter, NoOpMessageFormatter, or one for an internal topic, such as OffsetsMessageFormatter")

@@ -319,7 +319,8 @@ func (e *ends) awaitTransaction(tp storage.TopicPartition) {
 	case !isOpen || e.probed[tp] != probe{offset: at, isHeld: true}:
 	case e.stalled >= e.client.Timeout:
 		e.failed.Set(tp, 0, fmt.Errorf("an open transaction has held back the records from offset %d on for %v; find it with ottla transactions "+
-			"describe-producers, raise default.api.timeout.ms, or stop before it with --isolation-level read_committed", at, e.client.Timeout))
+			"describe-producers --topic %s --partition %d, raise default.api.timeout.ms, or stop before it with --isolation-level read_committed",
+			at, e.client.Timeout, tp.Topic, tp.Partition))
 		delete(e.next, tp)
 	case e.stalled >= tellWaitAfter && !e.hasToldOfWait:
 		e.hasToldOfWait = true

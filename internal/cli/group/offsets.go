@@ -111,7 +111,7 @@ func parseDateTime(text string) (time.Time, error) {
 	if when, ok := command.ParseTime(text); ok {
 		return when, nil
 	}
-	return time.Time{}, fmt.Errorf("--to-datetime %q is invalid; write it as in 2006-01-02T15:04:05.000, or give a duration to --by-duration", text)
+	return time.Time{}, fmt.Errorf("--to-datetime %q is invalid; write it with its zone, as in 2027-01-31T14:00Z, or give a duration to --by-duration", text)
 }
 
 func deleteOffsets(ctx context.Context, t *groupTool) error {

@@ -86,8 +86,8 @@ func (o *Observation) nodeFinding(node int32, report *condition.Report, conditio
 	}
 	if kept := o.keptEvidence(report, first.Kind); len(kept) > 0 {
 		f.Evidence = append(f.Evidence, kept...)
-		if first.Topic == "" && !o.IsVerbose {
-			f.Next = []string{"explain", "problems"}
+		if first.Topic == "" {
+			f.Next = o.explainProblems()
 		}
 	}
 	isDisk := first.Kind == condition.DiskFull || first.Kind == condition.DiskStalled
@@ -128,10 +128,18 @@ func (o *Observation) conditionFinding(conditions []condition.Condition, omitted
 		f.Next = explainPartition(Partition{Topic: c.Topic, Partition: c.Partition})
 		f.affects(namedIn(conditions))
 		f.unnamed = omitted
-	case !o.IsVerbose:
-		f.Next = []string{"explain", "problems"}
+	default:
+		f.Next = o.explainProblems()
 	}
 	return f
+}
+
+// explainProblems returns the command that shows all evidence, or nil if this is that command.
+func (o *Observation) explainProblems() []string {
+	if o.IsVerbose {
+		return nil
+	}
+	return []string{"explain", "problems"}
 }
 
 const onlyCopyIsDamaged = "a partition without another replica cannot be repaired, and a move cannot copy past the damage. " +

@@ -35,9 +35,11 @@ func DescribeKept(k condition.Kept, now time.Time) string {
 	if k.Bytes >= 0 {
 		size = plural.Bytes(k.Bytes)
 	}
-	end := "retention spares it, because " + k.Stays
-	if k.Stays == "" {
-		end = "retention deletes it after " + k.Until.UTC().Format(time.RFC3339)
+	end := "retention deletes it after " + k.Until.UTC().Format(time.RFC3339)
+	if k.Stays != "" {
+		end = "retention spares it, because " + k.Stays
+	} else if k.Until.Before(now) {
+		end = "it is due at the next check of retention"
 	}
 	return fmt.Sprintf("%s%s (%s, set aside %s ago) has %s; %s", partition, k.Path, size, roughly(max(now.Sub(k.Since), 0)), k.Reason, end)
 }

@@ -168,7 +168,7 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 		return errStopped
 	}
 	if n := ld.strays.Load(); n > 0 {
-		m.env.Logger().Warn("Log directory holds stray logs; they may be the last copies of their records, so remove a *-stray subdirectory only if nobody needs those",
+		m.env.Logger().Warn("Log directory holds stray logs; they may be the last copies of their records, and ottla explain problems says when retention deletes them",
 			"dir", d.Path, "count", n)
 	}
 	ld.markStale()
