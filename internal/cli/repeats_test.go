@@ -95,6 +95,8 @@ func TestNoToolUsesOnlyAPartOfItsInput(t *testing.T) {
 	}
 	expectResult(t, "ottla health --wait 60s --wait 1m"+at+at, 0, `Healthy`)
 	expectResult(t, "kafka-topics.sh --list password=secret"+at, 0, `^t\nWarning: the argument "password" belongs to no flag`)
+	expectResult(t, "kafka-topics.sh --create --topic new --config retention.ms=1000 --config retention.ms=2000"+at, 0, `its last value counts`)
+	awaitResult(t, "topics --describe --topic new"+at, 0, `retention.ms=2000`)
 
 	var errs strings.Builder
 	args := []string{"ottla", "mirror", "failover", "--mirror", "m", "--topic", "a\nb", "-b", c.BootstrapServers()}

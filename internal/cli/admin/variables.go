@@ -208,7 +208,9 @@ func flagSettings(cmd *cobra.Command) (all, file map[string]string) {
 	}
 	all = map[string]string{}
 	maps.Copy(all, file)
-	single, _ := command.KeyValues(append(pairs, cmd.Flags().Args()...)) // the tool reports the error
-	maps.Copy(all, single)
+	for _, pair := range append(pairs, cmd.Flags().Args()...) { // the tool reports a repeated key
+		key, value, _ := strings.Cut(pair, "=")
+		all[key] = value
+	}
 	return all, file
 }

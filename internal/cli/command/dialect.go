@@ -49,6 +49,9 @@ func KafkaName(cmd *cobra.Command) string {
 func Prepare(s *Streams, cmd *cobra.Command) {
 	nameValues(cmd.Flags())
 	nameValues(cmd.PersistentFlags())
+	if s.AsKafka {
+		Annotate(cmd, asKafkaKey, "true")
+	}
 	cmd.Flags().VisitAll(guardValue)
 	cmd.PersistentFlags().VisitAll(guardValue)
 	if check := cmd.Args; check != nil && DialectOf(cmd) == plainCobra {

@@ -78,12 +78,12 @@ func (v lineValue) Set(text string) error {
 	return v.Value.Set(text)
 }
 
-// KeyValues reads key=value arguments; a missing value is empty. A key must not have two different values.
-func KeyValues(args []string) (map[string]string, error) {
+// KeyValues reads key=value arguments; a missing value is empty. PutSetting decides about a key with two values.
+func KeyValues(cmd *cobra.Command, args []string) (map[string]string, error) {
 	values := make(map[string]string, len(args))
 	for _, a := range args {
 		key, value, _ := strings.Cut(a, "=")
-		if err := PutOnce(values, key, value); err != nil {
+		if err := PutSetting(cmd, values, key, value); err != nil {
 			return nil, err
 		}
 	}
@@ -99,10 +99,26 @@ func PutOnce[V comparable](values map[string]V, key string, value V) error {
 	return nil
 }
 
+// asKafkaKey annotates a command that runs under the name of Kafka's script.
+const asKafkaKey = "as-kafka"
+
+// PutSetting is PutOnce for a setting of which Kafka's tool takes the last value. Wrappers of Kafka's scripts give their
+// defaults first, so under those names the last value counts, with a warning.
+func PutSetting[V comparable](cmd *cobra.Command, values map[string]V, key string, value V) error {
+	err := PutOnce(values, key, value)
+	if err == nil || cmd.Annotations[asKafkaKey] == "" {
+		return err
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: setting %.80q is given twice, and its last value counts.\n", key)
+	values[key] = value
+	return nil
+}
+
 // noStrayArguments is for the tools that take only flags. Kafka's ignore other arguments, as b in --topic a b, and
 // scripts have such arguments, so under the names of Kafka's scripts this only warns.
 func noStrayArguments(s *Streams) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
+		args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "" }) // as from an empty variable
 		if len(args) == 0 {
 			return nil
 		}

@@ -108,7 +108,7 @@ func readProperties(cmd *cobra.Command, fileFlags, pairFlags []string) (properti
 		maps.Copy(p.file, more)
 	}
 	for _, name := range pairFlags {
-		more, err := command.KeyValues(command.Texts(cmd, name))
+		more, err := command.KeyValues(cmd, command.Texts(cmd, name))
 		if err != nil {
 			return p, err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -133,7 +134,7 @@ func TestLineReaderDoesNotKeepALineThatIsTooLong(t *testing.T) {
 }
 
 func keyValues(t *testing.T, pairs string) map[string]string {
-	values, err := command.KeyValues(strings.Fields(pairs))
+	values, err := command.KeyValues(new(cobra.Command), strings.Fields(pairs))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func readSettings(cmd *cobra.Command, role admin.Role, oldFileFlag string, pairs
 			return nil, command.Usagef("property %d on the command line is malformed; write key=value", i+1)
 		}
 	}
-	single, err := command.KeyValues(pairs)
+	single, err := command.KeyValues(cmd, pairs)
 	if err != nil {
 		return nil, err
 	}

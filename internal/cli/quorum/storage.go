@@ -189,7 +189,7 @@ func featureFlags(cmd *cobra.Command, o *format.Options) error {
 		if o.Features == nil {
 			o.Features = map[string]int16{}
 		}
-		if err := command.PutOnce(o.Features, name, level); err != nil {
+		if err := command.PutSetting(cmd, o.Features, name, level); err != nil {
 			return err
 		}
 	}

@@ -202,7 +202,7 @@ func (t *topics) parse() (newTopic, error) {
 			return topic, fmt.Errorf("--config for %s is malformed; write name=value", name)
 		}
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if err := command.PutOnce(topic.configs, name, value); err != nil {
+		if err := command.PutSetting(t.cmd, topic.configs, name, value); err != nil {
 			return topic, err
 		}
 	}
