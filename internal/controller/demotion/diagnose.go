@@ -78,21 +78,21 @@ func diagnoseDisk(b Broker, brokers []Broker) (d Diagnosis, isSick bool) {
 	default:
 		return Diagnosis{}, false
 	}
-	others, areHalf := countSlowDisks(b, wait/checkpointsPerAppend, brokers)
+	others := countSlowDisks(b, wait/checkpointsPerAppend, brokers)
 	d.MayBeShared = others > 0
-	return d, !areHalf
+	areMostSlow := 2*others > len(brokers)-1 // the wait would then move with the work
+	return d, !areMostSlow
 }
 
 // countSlowDisks counts the brokers, other than the one that waits, that take longer than the given time for a checkpoint.
-// If they and it are half of the brokers, its wait follows from its work, and would move with that work.
-func countSlowDisks(waiter Broker, checkpoint time.Duration, brokers []Broker) (others int, areHalf bool) {
+func countSlowDisks(waiter Broker, checkpoint time.Duration, brokers []Broker) (others int) {
 	checkpoint = max(checkpoint, waiter.Health.SlowCheckpoint/2) // a merely busy disk does not excuse a much slower one
 	for _, b := range brokers {
 		if b.ID != waiter.ID && b.Health.SlowCheckpoint > checkpoint {
 			others++
 		}
 	}
-	return others, others > 0 && 2*(others+1) >= len(brokers)
+	return others
 }
 
 // diagnoseSilence reports whether most of a leader's followers get no response from it.
@@ -106,7 +106,8 @@ func diagnoseSilence(leader Broker, brokers []Broker, followers func(leader int3
 		}
 		waiting++
 		overdue := b.Health.SilentLeaders[i].Overdue
-		_, areHalfSlow := countSlowDisks(leader, overdue/checkpointsPerMove, brokers)
+		others := countSlowDisks(leader, overdue/checkpointsPerMove, brokers)
+		areHalfSlow := others > 0 && 2*(others+1) >= len(brokers)
 		mayBeMoving := areHalfSlow && leader.Health.SlowCheckpoint > 0
 		if overdue >= sickAfter && !mayBeMoving {
 			if len(witnesses) == 0 || b.ReportedAt < d.ReportedAt {

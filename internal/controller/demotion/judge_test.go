@@ -33,6 +33,7 @@ func TestDiagnose(t *testing.T) {
 		"a short stall":                {[]health{{Stall: 2 * time.Second}, {}, {}}, nil},
 		"the others stall too":         {[]health{hung, stalledBefore, {}}, nil},
 		"equal disks, unequal work":    {[]health{busyAndSlow, busyAndSlow, idleAndSlow, idleAndSlow, idleAndSlow}, nil},
+		"one of three disks is fast":   {[]health{busyAndSlow, idleAndSlow, {}}, []int32{1}},
 		"two slow disks of five":       {[]health{busyAndSlow, idleAndSlow, {}, {}, {}}, []int32{1}},
 		"much slower than slow disks":  {[]health{busyAndSlow, {SlowCheckpoint: time.Second}, {SlowCheckpoint: time.Second}}, []int32{1}},
 		"a hung disk among slow ones":  {[]health{hung, idleAndSlow, idleAndSlow}, []int32{1}},
