@@ -67,6 +67,7 @@ var privateTrials = map[int]trial{
 	20344: denied("controller", 1, protocol.NewBrokerHeartbeatRequest()),
 	20360: denied("controller", 0, protocol.NewEnvelopeRequest()),
 	20371: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Logs: []protocol.ReportedLog{{}}}),
+	20372: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Health: protocol.BrokerHealth{SlowCheckpoint: time.Second}}),
 
 	10405: nil, // only in a remote segment's metadata
 	20370: nil, // only in a metadata record

@@ -150,10 +150,11 @@ func (d *describer) describeTopic(r *describedResource) {
 	for _, def := range d.requestedDefs(config.ScopeTopic, topic.Own) {
 		var synonyms []configSynonym
 		value, ok := topic.Lookup(def.Name)
-		if _, overridden := topic.Own[def.Name]; overridden {
+		_, overridden := topic.Own[def.Name]
+		if overridden {
 			synonyms = append(synonyms, synonym(def, def.Name, value, sourceTopic))
 		}
-		if fixed, isFixed := config.StateDefault(topic.Name, def.Name); isFixed {
+		if fixed, isFixed := config.StateDefault(topic.Name, def.Name); isFixed && !overridden {
 			synonyms = append(synonyms, synonym(def, def.Name, fixed, sourceDefault))
 		} else if keys := config.TopicSynonyms(def.Name); len(keys) > 0 {
 			synonyms = append(synonyms, d.nodeSynonyms(keys[0].NodeKey)...)

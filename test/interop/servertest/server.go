@@ -84,7 +84,11 @@ func FreePorts(t testing.TB, n int) []int {
 // Format formats the folders with our tool.
 func (c *Cluster) Format(t testing.TB) {
 	t.Helper()
-	if out, err := Ottla(t, append([]string{"storage", "format", "-t", ClusterID, "-c", c.Properties}, c.how...)...); err != nil {
+	args := append([]string{"storage", "format", "-c", c.Properties}, c.how...)
+	if !slices.Contains(c.how, "-t") {
+		args = append(args, "-t", ClusterID)
+	}
+	if out, err := Ottla(t, args...); err != nil {
 		t.Fatalf("storage format: %v\n%s", err, out)
 	}
 }
