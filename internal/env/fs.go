@@ -71,6 +71,12 @@ type File interface {
 	// changing the file's size. That is cheaper than allocating blocks one write at a time. Reserve
 	// ignores failures. Truncate frees the blocks past the end of the file.
 	Reserve(from, to int64)
+	// Punch frees the disk blocks of the bytes from offset from up to offset to, which then read as zeros. It
+	// fails on a file system that cannot do that.
+	Punch(from, to int64) error
+	// NextData skips a hole that begins at or before an offset: it returns the first offset from there on that may have
+	// been written, or the file's size. It returns the offset itself if it cannot tell.
+	NextData(from int64) int64
 	// Sync returns once the contents are durable. After an error, written data may be lost, and a
 	// retry does not bring it back.
 	Sync() error

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// firstLargeClass is the size class of 64 KiB, the smallest that largePool holds.
-const firstLargeClass = 4 * 7
+// firstLargeClass is the size class of 80 KiB, the smallest that largePool holds. Each read of a socket takes a
+// buffer of 64 KiB, and must not pass a lock of the whole process for it.
+const firstLargeClass = 4*7 + 1
 
 // largePool holds free large buffers. A sync.Pool would lose them at every GC cycle. Allocating
 // them again would trigger more cycles, and would cost as much as filling them with data. largePool

@@ -120,11 +120,11 @@ func TestAQuietLogErasesAValueAndThenItsKey(t *testing.T) {
 	}
 }
 
-func TestALogInTheJournalLeavesItWhenItGetsADeadline(t *testing.T) {
+func TestAValueFromBeforeTheDeadlineLeavesTheJournal(t *testing.T) {
 	c := newCompactingNode(t, map[string]string{"flush.messages": "1"}, func(o *logdir.ManagerOptions) { o.JournalBytes = 1 << 20 })
 	l := c.log("t")
 	c.putAhead(l, "other", []byte("early"), 0)
-	c.putAhead(l, "other", []byte("early"), 0)
+	c.putAhead(l, "customer-42", []byte("first address"), 0)
 	c.own = maps.Clone(c.own)
 	c.own["max.compaction.lag.ms"] = "30000"
 	c.do(func() { c.m.Configure("t", 1, config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own}) })

@@ -63,6 +63,7 @@ func TestSharedJournalHistories(t *testing.T) {
 	marks := []string{
 		"truncation", "recreation", "start over", "move", "full journal", "other broker", "journal off", "clean shutdown",
 		"disk error", "crash while loading", "page torn at a crash", "page garbled at a crash", "kill at sync", "crash at sync",
+		"hole punched",
 	}
 	for seed := range seeds(100) {
 		h := newSharedHistory(seed, node, func(e env.Env) env.Env { return e })
@@ -374,6 +375,9 @@ func (h *sharedHistory) load() {
 	o.Conditions = condition.NewSet(h.node.Now)
 	if h.hidden == nil && h.w.Workload.Chance(0.9) {
 		o.JournalBytes = journal.MinBytes << (h.w.Seed() % 3)
+		if h.w.Seed()%5 < 2 { // a journal that can grow
+			o.JournalBytes, o.JournalFixedBytes = 3*o.JournalBytes, o.JournalBytes
+		}
 	} else if h.hidden == nil {
 		h.w.Count("journal off")
 	}

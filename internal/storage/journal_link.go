@@ -115,16 +115,9 @@ func (l *Log) stage() (stagedFlush, error) {
 	return s, l.failOnError(err)
 }
 
-// mayJournal is false if the journal would keep a copy of records that compaction must erase in time. A log that
-// was linked before it got its deadline stays so until its next roll, but adds no entries.
-func (l *Log) mayJournal() bool { return !l.cfg.Load().HasCompactionDeadline() }
-
 // stageLocked is stage for a caller that holds mu. It reads the bytes back from the page cache, and
 // so also covers earlier appends that owed no fsync.
 func (l *Log) stageLocked() (stagedFlush, error) {
-	if !l.mayJournal() {
-		return stagedFlush{}, nil
-	}
 	if l.journaling.journal != nil && l.journaling.link.Load() == nil {
 		if err := l.linkJournal(); err != nil {
 			return stagedFlush{}, err
@@ -155,7 +148,7 @@ func (l *Log) stageLocked() (stagedFlush, error) {
 // and are all that is unflushed. That spares the following flush its read. mu is held.
 func (l *Log) stageAppended(b []byte) error {
 	link, size := l.journaling.link.Load(), int64(len(b))
-	if link == nil || !l.mayJournal() || link.position+size != l.views.published.size || !l.NeedsFlush() || !link.journal.Accepts(size) {
+	if link == nil || link.position+size != l.views.published.size || !l.NeedsFlush() || !link.journal.Accepts(size) {
 		return nil
 	}
 	return link.add(b, l.views.published.end)

@@ -287,3 +287,28 @@ func asBytes[B ~[]byte](list []B) (out [][]byte) {
 	}
 	return out
 }
+
+func TestADirectoryGetsItsJournalOnceItHasSpace(t *testing.T) {
+	m := newManaged(t, nil)
+	m.node.Disk().SetFaults(sim.DiskFaults{Capacity: 1 << 20})
+	m.node = m.node.Restart()
+	m.open(func(o *logdir.ManagerOptions) { o.JournalBytes = 2 << 20 })
+	var l *storage.Log
+	m.do(func() {
+		var err error
+		l, err = m.Open(journaledPartition, uuid.UUID{9}, uuid.UUID{1}, flushedTopic(t))
+		m.must(err)
+		m.fill(l, 3)
+	})
+	m.w.RunFor(3 * time.Minute)
+	m.node.Disk().SetFaults(sim.DiskFaults{Capacity: 1 << 30})
+	m.w.RunFor(time.Minute)
+	m.do(func() { m.fill(l, 3) })
+	if entries := m.JournalStats.Entries.Load(); entries != 3 {
+		t.Errorf("the journal has %d entries", entries)
+	}
+	m.again()
+	if end := m.Log(journaledPartition).EndOffset(); end != 6 {
+		t.Errorf("after a power cut, the log ends at %d", end)
+	}
+}

@@ -136,6 +136,10 @@ func (f *file) Reserve(from, to int64) {
 	}
 }
 
+func (f *file) Punch(from, to int64) error {
+	return f.e.ifAlive(func() error { return f.File.Punch(from, to) })
+}
+
 func (f *file) Sync() error { return f.e.ifAlive(f.File.Sync) }
 
 func (f *file) Close() error {

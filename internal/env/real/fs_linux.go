@@ -48,6 +48,25 @@ func (f *osFile) Reserve(from, to int64) {
 	})
 }
 
+func (f *osFile) Punch(from, to int64) error {
+	defer f.beginWrite().endWrite()
+	return f.control(func(fd int) error {
+		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE|unix.FALLOC_FL_PUNCH_HOLE, from, to-from)
+	})
+}
+
+// NextData moves the descriptor's position, which no other method uses.
+func (f *osFile) NextData(from int64) int64 {
+	next, err := f.Seek(from, unix.SEEK_DATA)
+	if errors.Is(err, unix.ENXIO) { // only a hole follows
+		next, err = f.Size()
+	}
+	if err != nil {
+		return from
+	}
+	return max(next, from)
+}
+
 // control runs a system call on the descriptor, which stays valid even if another goroutine closes
 // the file meanwhile.
 func (f *osFile) control(call func(fd int) error) error {

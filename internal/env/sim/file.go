@@ -254,6 +254,43 @@ func (f *file) Truncate(size int64) error {
 // Reserve does nothing, because preallocation has no visible effect.
 func (f *file) Reserve(int64, int64) {}
 
+func (f *file) Punch(from, to int64) error {
+	if err := f.checkAccess(forWriting); err != nil {
+		return pathError("punch", f.name, err)
+	}
+	f.fs.n.crashPoint("punch")
+	for pageNo := from / pageSize; pageNo*pageSize < to; pageNo++ {
+		f.fs.d.punchPage(f.in, pageNo, max(from-pageNo*pageSize, 0), min(to-pageNo*pageSize, pageSize))
+	}
+	f.fs.n.w.Count("hole punched")
+	f.fs.n.crashPoint("punch")
+	return nil
+}
+
+// punchPage clears a part of a page, and frees the page if that part is all of it.
+func (d *disk) punchPage(in *inode, pageNo, from, to int64) {
+	if in.pages.get(pageNo) == nil {
+		return
+	}
+	clear(in.writablePage(pageNo)[from:to])
+	if to-from < pageSize {
+		return
+	}
+	in.pages[pageNo] = nil
+	if !in.removed {
+		d.used -= pageSize
+	}
+}
+
+func (f *file) NextData(from int64) int64 {
+	for pageNo := from / pageSize; pageNo < int64(len(f.in.pages)); pageNo++ {
+		if f.in.pages[pageNo] != nil {
+			return max(pageNo*pageSize, from)
+		}
+	}
+	return max(f.in.size, from)
+}
+
 func (f *file) Sync() error {
 	switch {
 	case f.fs.n.dead:

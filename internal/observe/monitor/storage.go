@@ -16,6 +16,10 @@ func (c *collector) flushes(e *exposition) {
 	times := c.n.Logs().FlushTimes.Summarize(c.n.Env().Monotonic(), quantiles...)
 	e.summaries("kafka_log_logflushstats_logflushrateandtimems", "Milliseconds that the fsyncs of a log took.")(times)
 	e.counter("ottla_log_read_errors_total", "Reads of a log that failed with an I/O error.", c.n.Logs().ReadErrors.Load())
+}
+
+// journals waits for no disk, because a full journal can look like a stalled one.
+func (c *collector) journals(e *exposition) {
 	j := &c.n.Logs().JournalStats
 	e.counter("ottla_log_journal_entries_total", "Flushes of a log that went through a journal.", j.Entries.Load())
 	e.counter("ottla_log_journal_fsyncs_total", "Fsyncs of the journals.", j.Syncs.Load())

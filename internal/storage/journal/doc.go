@@ -1,4 +1,4 @@
-// Package journal owns the write-ahead journal of one log directory: a file of fixed size that holds
+// Package journal owns the write-ahead journal of one log directory: a sparse file of fixed length that holds
 // copies of appended bytes, so that one fsync makes the appends of many partitions durable.
 // docs/design/5-storage.md gives the rules.
 //
@@ -38,8 +38,9 @@
 //   - The kernel reports a failed fsync of a segment only once. So the segment remembers the failure,
 //     and its half of the journal is never freed. Replay writes every entry, even if the page cache
 //     seems to have it.
-//   - If the journal is full, the waiting appends fsync their segments instead, 16 at a time.
-//   - A full disk does no harm: the journal never grows, and is created only if the reserve stays free.
+//   - If the journal is full, the logs fsync their segments instead, until a half is free.
+//   - A full disk does no harm: the journal is created, and grows, only if the reserve stays free. Otherwise
+//     a lap ends early (half.go).
 //   - On a hung disk, an append that waits for the journal counts as stalled.
 //
 // After a crash:
@@ -47,7 +48,8 @@
 //   - The entries of one fsync form a frame, and only one frame at a time is unsynced. An invalid frame
 //     with a later frame behind it was therefore durable, and is damage and not a torn write. So is an
 //     entry that continues a segment which is shorter or missing.
-//   - Before a half is used again, the other half ends with a frame that declares it free.
+//   - Before a half is used again, the other half ends with a frame that declares it free. Only bytes
+//     that such a frame has freed are wiped (forget.go).
 //   - Replay changes neither the journal nor a marker until all its segments are fsynced, so a crash
 //     during replay only repeats the replay.
 //   - If an operator has moved a log to another directory, the marker has moved with the log. Replay
@@ -66,6 +68,6 @@
 // because all at once they would double the latency of writes (free.go). A coordinator holds its log's
 // lock while it waits for the journal, so only its own batching groups its appends.
 //
-// These were measured, and gain too little: O_DIRECT, fsyncs through Linux AIO, pauses between fsyncs,
-// larger entries and a larger file.
+// These were measured, and gain too little: O_DIRECT, fsyncs through Linux AIO, pauses between fsyncs
+// and larger entries.
 package journal

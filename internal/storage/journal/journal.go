@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -20,11 +21,17 @@ type Options struct {
 	Dir         string
 	DirectoryID uuid.UUID
 	Bytes       int64 // the size of the file, from MinBytes to MaxBytes
+	// FixedBytes is how much of the file has disk blocks from the start. The journal takes the rest only if HasRoomFor,
+	// which may block, reports that the disk has so many bytes to spare.
+	FixedBytes int64
+	HasRoomFor func(bytes int64) bool
 	// FlushTimes records the duration of the journal's fsyncs, and Stats counts its work.
 	FlushTimes *latency.Histogram
 	Stats      *Stats
 	// OnFailure is called once, with the disk error that has failed the journal. It must not block.
 	OnFailure func(error)
+	// OnFull is called with the cause when the journal overflows, and with "" once it has not for a while.
+	OnFull func(cause string)
 }
 
 // Stats counts what the journals of a node have done.
@@ -44,6 +51,7 @@ type Journal struct {
 	opts Options
 	file env.File
 	header
+	fixedBytes int64 // of each half
 	frameLimit int
 
 	mu         sync.Mutex
@@ -55,11 +63,20 @@ type Journal struct {
 	failure    error
 	committing bool
 	freeing    freeing
+	// timer is set from when tend is planned until it runs. While isUpkeepWaiting, no commit begins.
+	timer           env.Timer
+	timerAt         time.Duration
+	isUpkeepWaiting bool
 
 	// Only the caller that commits uses these.
-	lap   uint64
-	used  int64   // the bytes of the lap that are written
-	links []*Link // those with entries in the lap
+	lap           uint64
+	halves        [2]half
+	links         []*Link // those with entries in the lap
+	previousLinks int     // how many the lap before had
+	isCramped     bool    // the disk had no space when a half last tried to grow
+	upkeep
+
+	hasOverflowed atomic.Bool // in this lap
 	// previous is the length of the lap before, or 0 once its segments have been fsynced.
 	previous atomic.Int64
 }
@@ -73,12 +90,14 @@ type group struct {
 	links []*Link
 }
 
-// Create writes an empty journal, and replaces any that the directory has. It fills the file with
-// zeros, so that later fsyncs need not change the file system's metadata.
+// Create writes an empty journal, and replaces any that the directory has. It fills the fixed part
+// of each half with zeros.
 func Create(e env.Env, o Options) (*Journal, error) {
 	j := &Journal{env: e, opts: o, lap: 1}
 	j.header = header{directory: o.DirectoryID, id: e.Rand().Uint64(), halfBytes: (o.Bytes - headerBytes) / 2 &^ (sectorBytes - 1)}
-	j.frameLimit = int(min(maxFrameBytes, j.halfBytes/2))
+	j.fixedBytes = min(j.halfBytes, o.FixedBytes/2)
+	j.halves = [2]half{{start: j.start(1), filled: j.fixedBytes}, {start: j.start(2), filled: j.fixedBytes}}
+	j.frameLimit = int(min(maxFrameBytes, j.fixedBytes/2))
 	j.committed.L = &j.mu
 	j.pending.frame, j.spare.frame = make([]byte, frameHeaderBytes), make([]byte, frameHeaderBytes)
 	path := filepath.Join(o.Dir, layout.JournalFile)
@@ -101,14 +120,12 @@ func Create(e env.Env, o Options) (*Journal, error) {
 	return j, nil
 }
 
-// formatChunkBytes is the size of the writes that fill a new journal. After writes of 1 MiB, each later
-// commit takes about a sixth more CPU time on ext4.
-const formatChunkBytes = 4096
-
 func (j *Journal) format() error {
-	zeros := make([]byte, formatChunkBytes)
-	for at := int64(0); at < j.fileBytes(); at += int64(len(zeros)) {
-		if _, err := j.file.WriteAt(zeros[:min(int64(len(zeros)), j.fileBytes()-at)], at); err != nil {
+	if err := j.file.Truncate(j.fileBytes()); err != nil {
+		return err
+	}
+	for _, h := range j.halves {
+		if err := writeZeros(j.file, h.start, h.start+h.filled); err != nil {
 			return err
 		}
 	}
@@ -139,6 +156,9 @@ func (j *Journal) Close() error {
 	if j.failure == nil {
 		j.failure = fmt.Errorf("journal of %s: %w", j.opts.Dir, fs.ErrClosed)
 	}
+	if j.timer != nil {
+		j.timer.Stop()
+	}
 	for j.committing {
 		j.committed.Wait()
 	}
@@ -148,14 +168,15 @@ func (j *Journal) Close() error {
 	return nil
 }
 
-// Accepts reports whether n bytes are few enough for an entry. For more, an fsync of their segment is
-// cheaper than a second copy.
+// Accepts reports whether the journal has room, and n bytes are few enough for an entry. For more, an fsync of
+// their segment is cheaper than a second copy.
 func (j *Journal) Accepts(n int64) bool {
-	return n <= int64(min(maxEntryBytes, j.frameLimit-frameHeaderBytes-entryHeaderBytes))
+	isFull := j.hasOverflowed.Load() && j.previous.Load() != 0
+	return !isFull && n <= int64(min(maxEntryBytes, j.frameLimit-frameHeaderBytes-entryHeaderBytes))
 }
 
 // Add copies data, which the link's segment has at position, into the next group. Everything before
-// that position must be durable or added already, and Accepts must be true for data. Add waits only if
+// that position must be durable or added already, and Accepts must have been true for data. Add waits only if
 // the group is full.
 func (j *Journal) Add(l *Link, position int64, data []byte) (Ticket, error) {
 	j.mu.Lock()
@@ -191,7 +212,7 @@ func (j *Journal) Wait(t Ticket) error {
 // advance commits the pending group, or waits for the commit in progress. mu is held, and released
 // meanwhile.
 func (j *Journal) advance() {
-	if j.committing {
+	if j.committing || j.isUpkeepWaiting {
 		j.committed.Wait()
 		return
 	}
@@ -225,54 +246,88 @@ func (j *Journal) fail(err error) {
 	}
 }
 
-// commit makes a group durable. Each lap keeps a sector for its closing frame.
+// commit makes a group durable.
 func (j *Journal) commit(g *group) error {
-	if j.used+int64(padded(len(g.frame)))+sectorBytes > j.halfBytes {
-		if j.previous.Load() != 0 { // the other half is still needed
-			j.opts.Stats.Overflows.Add(1)
-			j.paceFreeing(j.halfBytes)
-			return j.syncSegments(g.links, overflowThreads)
-		}
-		if err := j.nextLap(); err != nil {
-			return err
-		}
+	hasRoom, err := j.makeRoom(int64(padded(len(g.frame))))
+	if err != nil {
+		return err
+	}
+	if !hasRoom {
+		return j.overflow(g)
+	}
+	if !j.hasEntries() {
+		j.lapBegan = j.env.Monotonic()
+		j.planUpkeep(maxLapAge)
 	}
 	for _, l := range g.links {
 		if l.lap != j.lap {
 			l.lap, j.links = j.lap, append(j.links, l)
 		}
 	}
-	g.frame = sealFrame(g.frame, j.id, j.lap, j.previous.Load())
-	if err := j.write(g.frame); err != nil {
+	if g.frame, err = j.write(g.frame, j.previous.Load()); err != nil {
 		return err
 	}
-	j.paceFreeing(j.used)
+	h := j.half(j.lap)
+	h.stale = max(h.stale, h.used)
+	j.paceFreeing()
 	return nil
 }
 
-// write appends a frame to the lap, and fsyncs it. Only one frame at a time is unsynced, so a frame
-// proves that all before it were durable.
-func (j *Journal) write(frame []byte) error {
-	began := j.env.Monotonic()
-	if _, err := j.file.WriteAt(frame, j.start(j.lap)+j.used); err != nil {
-		return err
+// makeRoom ends the lap if a frame does not fit into it, and the other half is free. Otherwise it lets the lap go on as
+// far as it can. Each lap keeps a sector for its closing frame.
+func (j *Journal) makeRoom(frameBytes int64) (hasRoom bool, err error) {
+	end := j.half(j.lap).used + frameBytes + sectorBytes
+	isLong := end > j.lapBytes(len(j.links))
+	if !isLong || j.previous.Load() != 0 {
+		hasRoom, err = j.grow(end)
 	}
-	j.used += int64(len(frame))
-	err := j.file.Sync()
+	if isLong || !hasRoom {
+		j.postponeFreeing(0)
+	}
+	if hasRoom || err != nil || j.previous.Load() != 0 {
+		return hasRoom, err
+	}
+	return true, j.nextLap()
+}
+
+// write seals a frame, appends it to the lap, and fsyncs it. Only one frame at a time is unsynced, so a frame
+// proves that all before it were durable. It returns the frame's buffer, which may have grown.
+func (j *Journal) write(frame []byte, previous int64) ([]byte, error) {
+	began, h := j.env.Monotonic(), j.half(j.lap)
+	frame = sealFrame(frame, j.id, j.lap, previous)
+	end := h.used + int64(len(frame))
+	// The kernel reads a page that it has dropped before it changes only a part of it.
+	restOfPage := min(-(h.start+end)&(pageBytes-1), h.filled-end)
+	frame = append(frame, zeroPage[:restOfPage]...)
+	if _, err := j.file.WriteAt(frame, h.start+h.used); err != nil {
+		return frame, err
+	}
+	j.opts.Stats.Bytes.Add(end - h.used)
+	h.used = end
+	err := j.sync()
 	j.opts.FlushTimes.Observe(j.env.Monotonic() - began)
+	return frame, err
+}
+
+func (j *Journal) sync() error {
+	j.hasUnsyncedZeros = false
 	j.opts.Stats.Syncs.Add(1)
-	j.opts.Stats.Bytes.Add(int64(len(frame)))
-	return err
+	return j.file.Sync()
 }
 
 // nextLap moves on to the other half. The closing frame first records that the other half is free, so
 // that replay does not take its overwritten frames for damage.
 func (j *Journal) nextLap() error {
-	if err := j.write(sealFrame(make([]byte, frameHeaderBytes), j.id, j.lap, 0)); err != nil {
+	if _, err := j.write(make([]byte, frameHeaderBytes), 0); err != nil {
 		return err
 	}
-	j.previous.Store(j.used)
-	j.beginFreeing(j.links)
-	j.lap, j.used, j.links = j.lap+1, 0, nil
+	ended := j.half(j.lap)
+	ended.endWipe()
+	j.hasOverflowed.Store(false)
+	j.beginFreeing(j.links, ended.used)
+	j.lap++
+	j.half(j.lap).used = 0
+	j.links, j.lapBegan = nil, j.env.Monotonic()
+	j.planUpkeep(stepInterval)
 	return nil
 }

@@ -31,6 +31,9 @@ type fixture struct {
 	stats    Stats
 	failures []error
 	segments []*emptySegment
+
+	isDiskFull bool
+	whyFull    string
 }
 
 type emptySegment struct {
@@ -52,11 +55,16 @@ type heldEnv struct {
 func (e *heldEnv) Go(_ string, fn func()) { e.jobs = append(e.jobs, fn) }
 
 func newFixture(t testing.TB, e env.Env, dir string, size int64, logs int) *fixture {
+	return newSparseFixture(t, e, dir, size, size, logs)
+}
+
+func newSparseFixture(t testing.TB, e env.Env, dir string, size, fixed int64, logs int) *fixture {
 	f := &fixture{TB: t}
 	f.must(e.FS().MkdirAll(dir, 0o755))
 	var err error
 	f.Journal, err = Create(e, Options{
-		Dir: dir, DirectoryID: directoryID, Bytes: size, FlushTimes: new(latency.Histogram), Stats: &f.stats,
+		Dir: dir, DirectoryID: directoryID, Bytes: size, FixedBytes: fixed, FlushTimes: new(latency.Histogram), Stats: &f.stats,
+		HasRoomFor: func(int64) bool { return !f.isDiskFull }, OnFull: func(cause string) { f.whyFull = cause },
 		OnFailure: func(err error) { f.failures = append(f.failures, err) },
 	})
 	f.must(err)

@@ -12,7 +12,7 @@ import (
 
 const (
 	// replayBufferBytes bounds the entries that replay collects, to write each log's in one call.
-	replayBufferBytes = 8 << 20
+	replayBufferBytes = 32 << 20
 	// replayThreads is how many segments replay fsyncs at once. The disk can batch them.
 	replayThreads = 32
 )

@@ -128,18 +128,21 @@ func (r *reader) surveyHalf(lap uint64) (x lapExtent, err error) {
 }
 
 // scan calls fn for every valid frame in the half of the given lap, with the frame's place in the
-// half. It includes frames of earlier laps, and goes on behind invalid bytes.
+// half. It includes frames of earlier laps, and goes on behind invalid bytes. It skips only the holes of
+// the file, which have no bytes.
 func (r *reader) scan(lap uint64, fn func(f frame, from, to int64) error) error {
 	var window []byte // the bytes from position on
 	for position := int64(0); position < r.halfBytes; {
-		if left := r.halfBytes - position; int64(len(window)) < min(maxFrameBytes, left) {
-			kept := copy(r.buf, window)
-			window = r.buf[:min(int64(len(r.buf)), left)]
-			n, err := r.file.ReadAt(window[kept:], r.start(lap)+position+int64(kept))
-			if err != nil && !errors.Is(err, io.EOF) {
+		if int64(len(window)) < min(maxFrameBytes, r.halfBytes-position) {
+			hole := (r.file.NextData(r.start(lap)+position) - r.start(lap) - position) &^ (sectorBytes - 1)
+			if hole > 0 {
+				window, position = nil, position+hole
+				continue
+			}
+			var err error
+			if window, err = r.refill(window, r.start(lap)+position, r.halfBytes-position); err != nil {
 				return err
 			}
-			clear(window[kept+n:]) // the file has been cut short
 		}
 		f, n := parseFrame(window, r.id)
 		if n == 0 {
@@ -150,6 +153,18 @@ func (r *reader) scan(lap uint64, fn func(f frame, from, to int64) error) error 
 		window, position = window[n:], position+int64(n)
 	}
 	return nil
+}
+
+// refill extends a window that starts at a position of the file, to at most limit bytes.
+func (r *reader) refill(window []byte, position, limit int64) ([]byte, error) {
+	kept := copy(r.buf, window)
+	window = r.buf[:min(int64(len(r.buf)), limit)]
+	n, err := r.file.ReadAt(window[kept:], position+int64(kept))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	clear(window[kept+n:]) // the file has been cut short
+	return window, nil
 }
 
 // each calls fn for the entries of the laps that are still needed, in the order in which they were

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -158,35 +159,92 @@ func (m *Manager) watchKeptJournals(d *directory) {
 	})
 }
 
+// journalRetry is how often a directory that had no space for its journal tries again.
+const journalRetry = time.Minute
+
 // startJournal creates the directory's journal, if the node keeps one, and gives it to the loaded
-// logs. Without the space for it, they fsync their own segments.
+// logs. Until there is space for it, they fsync their own segments.
 func (m *Manager) startJournal(d *directory) error {
 	m.watchKeptJournals(d)
-	size := m.opts.JournalBytes
-	if size == 0 {
+	if m.opts.JournalBytes == 0 {
 		return nil
 	}
-	var j *journal.Journal
-	var err error
-	if m.opts.Space.Volume(d.Path).HasRoomFor(size) {
-		j, err = journal.Create(m.env, journal.Options{
-			Dir: d.Path, DirectoryID: d.ID, Bytes: size,
-			FlushTimes: &m.FlushTimes, Stats: &m.JournalStats, OnFailure: m.failureCallback(d),
-		})
+	j, err := m.createJournal(d)
+	if j != nil {
+		m.useJournal(d, j)
+	} else if err == nil {
+		m.env.Logger().Warn("No disk space for the journal, so each log fsyncs its own segment until you free space",
+			"dir", d.Path, "bytes", m.journalFixedBytes())
+		m.retryJournalLater(d)
 	}
-	if err != nil && !m.fsys.IsNoSpace(err) {
-		return err
+	return err
+}
+
+func (m *Manager) journalFixedBytes() int64 {
+	return min(m.opts.JournalBytes, cmp.Or(m.opts.JournalFixedBytes, journal.FixedBytes))
+}
+
+// createJournal returns nil if the disk lacks the space. loadingMu is held.
+func (m *Manager) createJournal(d *directory) (*journal.Journal, error) {
+	volume := m.opts.Space.Volume(d.Path)
+	if !volume.HasRoomFor(m.journalFixedBytes()) {
+		return nil, nil
 	}
-	if j == nil {
-		m.env.Logger().Warn("No disk space for the journal, so each log fsyncs its own segment; free space and restart the node",
-			"dir", d.Path, "bytes", size)
-		return nil
+	j, err := journal.Create(m.env, journal.Options{
+		Dir: d.Path, DirectoryID: d.ID, Bytes: m.opts.JournalBytes, FixedBytes: m.journalFixedBytes(), HasRoomFor: volume.HasRoomFor,
+		FlushTimes: &m.FlushTimes, Stats: &m.JournalStats, OnFailure: m.failureCallback(d),
+		OnFull: func(cause string) { m.reportFullJournal(d, cause) },
+	})
+	if m.fsys.IsNoSpace(err) {
+		return nil, nil
 	}
+	return j, err
+}
+
+func (m *Manager) useJournal(d *directory, j *journal.Journal) {
 	d.journal.Store(j)
 	for _, l := range m.loadedIn(d) {
 		l.log.UseJournal(j)
 	}
-	return nil
+}
+
+func (m *Manager) retryJournalLater(d *directory) {
+	m.queue.After(journalRetry, "retry the journal", func() {
+		m.env.Go("create-journal", func() { m.retryJournal(d) })
+	})
+}
+
+// retryJournal holds loadingMu, so a shutdown waits for it, and then finds the journal.
+func (m *Manager) retryJournal(d *directory) {
+	m.loadingMu.Lock()
+	defer m.loadingMu.Unlock()
+	if m.Stopped() || m.failure(d) != nil {
+		return
+	}
+	j, err := m.createJournal(d)
+	if err != nil {
+		m.fail(d, err)
+		return
+	}
+	if j == nil {
+		m.retryJournalLater(d)
+		return
+	}
+	m.changesMu.Lock() // no log is being opened or closed
+	defer m.changesMu.Unlock()
+	m.useJournal(d, j)
+	m.env.Logger().Info("Created the journal, because its disk has space again", "dir", d.Path)
+}
+
+func (m *Manager) reportFullJournal(d *directory, cause string) {
+	subject := condition.Subject{Directory: d.Path}
+	if cause == "" {
+		m.opts.Conditions.Clear(condition.JournalFull, subject)
+		return
+	}
+	m.opts.Conditions.Raise(condition.JournalFull, subject, cause)
+	m.env.Logger().Warn("The journal is full, so logs fsync their own segments and writes take longer; "+
+		"free space, add a disk, or write to fewer partitions", "dir", d.Path, "reason", cause)
 }
 
 // loadedIn returns the logs of a directory, including duplicates.

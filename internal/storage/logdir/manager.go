@@ -58,8 +58,9 @@ type ManagerOptions struct {
 	// SettingsCurrent, which may be nil, reports whether the logs have the settings that the cluster
 	// has committed. It is called from any goroutine, and must not block.
 	SettingsCurrent func() bool
-	// JournalBytes is the size of each directory's journal, or 0 for none.
-	JournalBytes int64
+	// JournalBytes is the size of each directory's journal, or 0 for none. JournalFixedBytes is the part that
+	// always has disk blocks, or 0 for journal.FixedBytes.
+	JournalBytes, JournalFixedBytes int64
 
 	// OnOffline is called, on any goroutine, when a directory has failed. logs lists the partitions
 	// whose logs it held, and futures those that were being moved into it. Both are sorted.
@@ -138,7 +139,7 @@ type Manager struct {
 	lostRecords  atomic.Bool
 	followsCrash atomic.Bool
 
-	// loadingMu is held while logs are loaded. It is taken before all other locks.
+	// loadingMu is held while logs are loaded, or a journal is created. It is taken before all other locks.
 	loadingMu sync.Mutex
 	// changesMu is held while a log and its files are created or removed. It is taken before mu.
 	changesMu sync.Mutex
