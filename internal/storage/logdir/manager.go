@@ -82,6 +82,10 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 	if _, given := n.Given("log.initial.task.delay.ms"); given {
 		initialDelay = new(ms("log.initial.task.delay.ms"))
 	}
+	recoveryThreads := createConcurrency // loading mostly waits for fsyncs too
+	if _, given := n.Given("num.recovery.threads.per.data.dir"); given {
+		recoveryThreads = n.Int("num.recovery.threads.per.data.dir")
+	}
 	var journalBytes int64
 	if n.Bool("ottla.log.journal.enable") {
 		journalBytes = n.Long("ottla.log.journal.bytes")
@@ -97,7 +101,7 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 		RecoveryPointInterval: ms("log.flush.offset.checkpoint.interval.ms"),
 		LogStartInterval:      ms("log.flush.start.offset.checkpoint.interval.ms"),
 		DeleteDelay:           ms("log.segment.delete.delay.ms"),
-		RecoveryThreads:       n.Int("num.recovery.threads.per.data.dir"),
+		RecoveryThreads:       recoveryThreads,
 		Cleaner:               cleaner.OptionsFrom(n),
 	}
 }
