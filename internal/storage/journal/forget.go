@@ -103,7 +103,7 @@ func (j *Journal) wipeStep(h *half) error {
 	defer h.endWipe()
 	if keep := max(j.fixedBytes, h.used); h.filled > keep {
 		from := max(keep, h.filled-stepsPerPunch*j.stepBytes())
-		if j.file.Punch(h.start+from, h.start+h.filled) == nil { // not every file system can
+		if j.file.Punch(h.start+from, h.start+j.halfBytes) == nil { // not every file system can
 			h.filled, h.stale = from, min(h.stale, from)
 			return nil
 		}
