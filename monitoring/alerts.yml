@@ -211,6 +211,14 @@ groups:
           summary: "{{ $labels.instance }} could not replay a journal in full, and may have lost acknowledged records."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladamagedjournal
 
+      - alert: OttlaJournalFull
+        expr: ottla_conditions{kind="journal_full"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a journal that keeps running full, so its writes are slow."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlajournalfull
+
       - alert: OttlaRecopyingReplica
         expr: ottla_conditions{kind="recopying_replica"} > 0
         for: 30m
