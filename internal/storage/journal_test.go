@@ -273,8 +273,10 @@ func TestConcurrentUseOfAJournal(t *testing.T) {
 	before := contents(logs)
 	m.Abandon()
 	m, logs = open()
-	if after := contents(logs); after != before || len(o.Conditions.All()) > 0 {
-		t.Errorf("the replay has changed the logs: %t; the conditions are %v", after != before, o.Conditions.All())
+	// Eight writers can fill the smallest journal.
+	faults := slices.DeleteFunc(o.Conditions.All(), func(c condition.Condition) bool { return c.Kind == condition.JournalFull })
+	if after := contents(logs); after != before || len(faults) > 0 {
+		t.Errorf("the replay has changed the logs: %t; the conditions are %v", after != before, faults)
 	}
 	if err := m.Shutdown(1); err != nil {
 		t.Error(err)
