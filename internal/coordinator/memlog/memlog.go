@@ -41,17 +41,19 @@ func (l *Logs) Partition(partition int32) *Log {
 
 // Log is one partition. The zero value is empty and commits at once.
 type Log struct {
-	mu       sync.Mutex
-	batches  []record.Batch
-	end      int64
-	high     int64
-	durable  int64
-	fsyncs   int
-	fsyncErr error
-	hold     bool
-	refusal  error
-	watchers map[int]func(int64)
-	nextID   int
+	mu        sync.Mutex
+	batches   []record.Batch
+	end       int64
+	high      int64
+	durable   int64
+	flushing  int64 // what the fsync in progress covers
+	meanwhile func()
+	fsyncs    int
+	fsyncErr  error
+	hold      bool
+	refusal   error
+	watchers  map[int]func(int64)
+	nextID    int
 }
 
 // StartOffset is 0.
@@ -119,25 +121,41 @@ func (l *Log) Writable(int32) error {
 	return l.refusal
 }
 
-// DurableEnd is where the log ended at the last successful FlushTo.
+// DurableEnd is where the log ended when the last successful FlushTo began.
 func (l *Log) DurableEnd() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.durable
 }
 
-// FlushTo makes the whole log durable, unless it is durable up to end already.
+// FlushTo makes durable what the log has when the call begins, unless it is durable up to end already.
 func (l *Log) FlushTo(end int64) error {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.durable >= end {
+		l.mu.Unlock()
 		return nil
 	}
 	l.fsyncs++
+	l.flushing = l.end
+	meanwhile := l.meanwhile
+	l.meanwhile = nil
+	l.mu.Unlock()
+	if meanwhile != nil {
+		meanwhile()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.fsyncErr == nil {
-		l.durable = l.end
+		l.durable = l.flushing
 	}
 	return l.fsyncErr
+}
+
+// DuringNextFsync has fn run after the next fsync has begun, and before it ends.
+func (l *Log) DuringNextFsync(fn func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.meanwhile = fn
 }
 
 // Fsyncs counts the calls of FlushTo that had something to do.
@@ -235,6 +253,6 @@ func (l *Log) Lose() bool {
 		l.batches = l.batches[:len(l.batches)-1]
 	}
 	l.end = l.high
-	l.durable = min(l.durable, l.end)
+	l.durable, l.flushing = min(l.durable, l.end), min(l.flushing, l.end)
 	return lost
 }
