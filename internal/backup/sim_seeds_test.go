@@ -24,7 +24,7 @@ import (
 // backup and the store, while an operator deletes records and topics and expires checkpoints. Every checkpoint
 // that is left must then restore what an observer of the logs saw committed at its time.
 func TestBackupSeeds(t *testing.T) {
-	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 1)
+	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 2)
 	for seed := first; seed < first+n; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dst := OneNode()

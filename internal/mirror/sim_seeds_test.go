@@ -24,7 +24,7 @@ import (
 // have a prefix of the source and no open transaction. New producers must lose nothing in either case. The
 // source then fails back during more faults, must have set aside what it has given up, and is promoted again.
 func TestMirrorSeeds(t *testing.T) {
-	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 1)
+	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 2)
 	for seed := first; seed < first+n; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cleaner := []string{"log.cleaner.backoff.ms=2000", "log.cleaner.min.cleanable.ratio=0", "log.cleaner.dedupe.buffer.size=2097152"}

@@ -52,6 +52,8 @@ type Options struct {
 	// of a large operation. Only the simulator sets it, to a tiny value, so that faults interrupt
 	// such operations.
 	SliceChanges int
+	// JournalFixedBytes, if not 0, overrides journal.FixedBytes. Only the simulator sets it, so that small journals grow.
+	JournalFixedBytes int64
 	// IsStrict makes the node panic for a bug that it could contain, so that no test overlooks one.
 	IsStrict bool
 }
@@ -69,7 +71,8 @@ type Node struct {
 	sleeper      env.Sleeper      // nil in the simulator
 	memory       env.MemoryOpener // nil if the system has no shared memory
 
-	logEnds *logends.Table // may be nil
+	logEnds           *logends.Table // may be nil
+	journalFixedBytes int64          // see Options
 
 	asBroker     *brokerRole     // nil without that role, and until it is wired
 	asController *controllerRole // the same
@@ -115,7 +118,7 @@ type Node struct {
 func Open(o Options) (*Node, error) {
 	n := &Node{
 		env: o.Env, cfg: o.Config, version: o.Version, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
-		sliceChanges: o.SliceChanges, isStrict: o.IsStrict, addresses: map[string]string{},
+		sliceChanges: o.SliceChanges, journalFixedBytes: o.JournalFixedBytes, isStrict: o.IsStrict, addresses: map[string]string{},
 	}
 	n.sleeper, _ = o.Env.(env.Sleeper)
 	if n.memory, _ = o.Env.(env.MemoryOpener); o.Memory != nil {
@@ -193,7 +196,7 @@ func (n *Node) openLogManager() error {
 	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Space, o.Conditions = n.space, n.conditions
-	o.TopicName = n.topicName
+	o.TopicName, o.JournalFixedBytes = n.topicName, n.journalFixedBytes
 	n.applied.onApplied = func() { n.logs.OnMetadataApplied() }
 	if n.cfg.Bool("ottla.deletion.guard.enable") {
 		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }

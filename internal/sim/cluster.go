@@ -73,10 +73,10 @@ func NewCluster(seed uint64, o envsim.Options, controllers, brokers int) (*Clust
 	return NewClusterOf(seed, o, Layout{Controllers: controllers, Brokers: brokers})
 }
 
-// NewClusterOf is NewCluster for any layout.
+// NewClusterOf is NewCluster for any layout. The seed decides whether the brokers fsync; see DrawFsyncs.
 func NewClusterOf(seed uint64, o envsim.Options, l Layout) (*Cluster, error) {
 	o.KillTakes = cmp.Or(o.KillTakes, 10*time.Millisecond)
-	c := &Cluster{World: envsim.NewWorld(seed, o), Members: l.Members(), Layout: l, Conns: map[string]*rpc.Client{}}
+	c := &Cluster{World: envsim.NewWorld(seed, o), Members: l.Members(), Layout: l.Drawn(seed), Conns: map[string]*rpc.Client{}}
 	var voters []string
 	for i, m := range c.Controllers() {
 		voters = append(voters, fmt.Sprintf("%d@%s:AAAAAAAAAAAAAAAAAAA%02dA", m.ID, m.ControllerAddr(), i+10))
@@ -132,7 +132,7 @@ func (c *Cluster) Start(m *Member) {
 	machine.Do("start", func() {
 		n, err := node.Open(node.Options{
 			Env: machineEnv{machine, failingFS{machine.FS(), &m.DiskFailed}}, Config: m.Config, Hostname: m.Name,
-			OnFault: fault, SliceChanges: c.Layout.SliceChanges, IsStrict: true,
+			OnFault: fault, SliceChanges: c.Layout.SliceChanges, JournalFixedBytes: c.Layout.Fsyncs.JournalFixedBytes, IsStrict: true,
 		})
 		if err != nil {
 			fault(err)

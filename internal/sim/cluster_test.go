@@ -27,12 +27,13 @@ type clusterRun struct {
 	watch      *InvariantChecker
 }
 
+// newClusterRun is for directed tests, which have no fsyncs in any seed.
 func newClusterRun(seed uint64, controllers, brokers int) (*clusterRun, error) {
 	return newClusterRunIn(seed, envsim.Options{}, controllers, brokers)
 }
 
 func newClusterRunIn(seed uint64, o envsim.Options, controllers, brokers int) (*clusterRun, error) {
-	return newClusterRunOf(seed, o, Layout{Controllers: controllers, Brokers: brokers})
+	return newClusterRunOf(seed, o, Layout{Controllers: controllers, Brokers: brokers, Settings: []string{NoDrawnFsyncs}})
 }
 
 func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, error) {
@@ -231,7 +232,7 @@ func TestClusterSeeds(t *testing.T) {
 	total := map[string]int{}
 	records, lives := 0, 0
 	for seed := first; seed < first+n; seed++ {
-		r, err := newClusterRun(uint64(seed), 1+2*(seed%2), 4)
+		r, err := newClusterRunOf(uint64(seed), envsim.Options{}, Layout{Controllers: 1 + 2*(seed%2), Brokers: 4})
 		if err == nil {
 			r.churner = NewChurner(r.Cluster, "c")
 			r.churner.Start()

@@ -33,7 +33,7 @@ func (r *electionRun) replaceVolume(m *Member, o format.Options) {
 func newFoundedRun(t *testing.T, seed uint64) (r *electionRun, founder *Member, peers []*Member) {
 	t.Helper()
 	c, err := NewClusterOf(seed, envsim.Options{}, Layout{Controllers: 3, Brokers: 3, Combined: true, Settings: []string{
-		"controller.quorum.bootstrap.servers=b1:9093", "controller.quorum.auto.join.enable=true",
+		"controller.quorum.bootstrap.servers=b1:9093", "controller.quorum.auto.join.enable=true", NoDrawnFsyncs,
 	}})
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -18,6 +19,8 @@ type Layout struct {
 	SliceChanges int
 	// Settings are added to every node's configuration, as key=value.
 	Settings []string
+	// Fsyncs come before Settings. NewClusterOf draws them from the seed.
+	Fsyncs Fsyncs
 }
 
 const (
@@ -68,7 +71,7 @@ func (c *Cluster) Configure(m *Member, settings ...string) (err error) {
 	}
 	text := fmt.Sprintf(memberProperties,
 		strings.Join(roles, ","), m.ID, strings.Join(bootstrap, ","), strings.Join(listeners, ","), dirs)
-	text += strings.Join(c.Layout.Settings, "\n") + "\n" + strings.Join(settings, "\n")
+	text += strings.Join(slices.Concat(c.Layout.Fsyncs.Settings(), c.Layout.Settings, settings), "\n")
 	entries, _ := config.ParseProperties("server.properties", []byte(text))
 	m.Config, err = config.New(entries)
 	return err

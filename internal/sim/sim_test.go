@@ -77,7 +77,7 @@ func TestSeeds(t *testing.T) {
 	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 15)
 	records, commits := 0, 0
 	for seed := first; seed < first+n; seed++ {
-		w, err := New(uint64(seed), Options{Env: faults()})
+		w, err := New(uint64(seed), Options{Env: faults(), Fsyncs: DrawFsyncs(uint64(seed))})
 		l := NewWorkload(w)
 		if err == nil {
 			err = playWith(l, 4)

@@ -22,7 +22,7 @@ import (
 // idempotent producers have no duplicates, one producer evicts no follower, and all recover when the
 // bottleneck ends. Seeds that end in the same digit have the same kind of bottleneck.
 func TestSlownessSeeds(t *testing.T) {
-	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 1)
+	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 2)
 	step := Number(t, "OTTLA_SIM_STEP", 1)
 	for seed := first; seed < first+n*step; seed += step {
 		plan := drawSlownessPlan(uint64(seed))

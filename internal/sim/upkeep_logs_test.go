@@ -135,7 +135,8 @@ func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 func (r *diskRun) rejoinWithRoom(m, leader *Member, lostBytes int64) {
 	r.t.Helper()
 	room := TestReserve/4 + 2*r.logOf(leader).Size()
-	LeaveFree(r.t, TestReserve+room, m)
+	journals := int64(len(m.Config.LogDirs)) * r.Layout.Fsyncs.JournalFixedBytes // which its start has yet to create
+	LeaveFree(r.t, TestReserve+room+journals, m)
 	if lostBytes > room {
 		r.await("a blocked truncation", func() bool { return r.AllRunning() && r.active(condition.TruncationBlocked) > 0 })
 		r.expect(r.logOf(m).EndOffset() > r.logOf(leader).EndOffset(), "%s has truncated records that it could not set aside", m.Name)

@@ -96,7 +96,7 @@ func walkKills(t *testing.T, seed uint64, rand *envsim.Rand) {
 // walkDurableWrites has several producers write to a topic that fsyncs every record. After each event, the
 // leader must have fsynced all that consumers can read.
 func walkDurableWrites(t *testing.T, seed uint64, rand *envsim.Rand) {
-	settings := append([]string{"min.insync.replicas=1", "ottla.log.journal.bytes=262144"}, recipe[:1+rand.IntN(2)]...)
+	settings := append([]string{"min.insync.replicas=1", "ottla.log.journal.bytes=262144", NoDrawnFsyncs}, recipe[:1+rand.IntN(2)]...)
 	r := newSeededElectionRun(t, seed, Layout{Controllers: 1, Brokers: 1 + rand.IntN(3), Settings: settings})
 	log, pause := r.logOf(r.leader()), pick(rand, 200*time.Microsecond, time.Millisecond, 10*time.Millisecond)
 	for i := range 2 + rand.IntN(4) {
@@ -122,7 +122,7 @@ func walkDurableWrites(t *testing.T, seed uint64, rand *envsim.Rand) {
 // walkSafetySettings turns fsyncs and eligible leader replicas on and off, and restarts brokers. Each broker
 // must warn exactly while it fsyncs without that feature.
 func walkSafetySettings(t *testing.T, seed uint64, rand *envsim.Rand) {
-	r := newSeededElectionRun(t, seed, Layout{Controllers: 1, Brokers: 2})
+	r := newSeededElectionRun(t, seed, Layout{Controllers: 1, Brokers: 2, Settings: []string{NoDrawnFsyncs}})
 	isDurable, level := false, int16(1)
 	for range 8 {
 		switch rand.IntN(3) {

@@ -13,7 +13,7 @@ import (
 // topicState is the client's record of a topic with one partition.
 type topicState struct {
 	name    string
-	flushed bool // flush.messages=1, so acknowledged records survive a power cut
+	flushed bool // every write is fsynced, so acknowledged records survive a power cut
 	ID      uuid.UUID
 
 	next  int           // sequence number of the next record
@@ -38,7 +38,8 @@ func NewWorkload(w *World) *Workload { return &Workload{W: w, retention: map[str
 
 // CreateTopic creates a topic and waits for the response.
 func (l *Workload) CreateTopic(flushed bool) {
-	t := &topicState{name: fmt.Sprintf("t%d", len(l.Topics)), flushed: flushed, Acked: map[int64]int{}, producer: -1}
+	t := &topicState{name: fmt.Sprintf("t%d", len(l.Topics)), Acked: map[int64]int{}, producer: -1}
+	t.flushed = flushed || l.W.opts.Fsyncs != (Fsyncs{})
 	req := protocol.NewCreateTopicsRequest()
 	topic := protocol.NewCreateTopicsRequestCreatableTopic()
 	topic.Name, topic.NumPartitions, topic.ReplicationFactor = t.name, 1, 1

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -31,6 +32,8 @@ type Options struct {
 	Env envsim.Options
 	// Properties add to or override the node's default settings.
 	Properties string
+	// Fsyncs come before Properties.
+	Fsyncs Fsyncs
 	// FS, if set, wraps the node's file system, so that a test can plant a bug such as a missing
 	// fsync.
 	FS func(env.FS) env.FS
@@ -53,7 +56,8 @@ type World struct {
 // New creates a world and formats its node without starting it.
 func New(seed uint64, o Options) (*World, error) {
 	w := &World{World: envsim.NewWorld(seed, o.Env), opts: o}
-	entries, _ := config.ParseProperties("server.properties", []byte(properties+o.Properties))
+	text := properties + strings.Join(append(o.Fsyncs.Settings(), o.Properties), "\n")
+	entries, _ := config.ParseProperties("server.properties", []byte(text))
 	var err error
 	if w.cfg, err = config.New(entries); err != nil {
 		return nil, err
@@ -88,7 +92,9 @@ func (w *World) Start() {
 		e = machineEnv{w.Machine, w.opts.FS(w.Machine.FS())}
 	}
 	w.Machine.Do("start", func() {
-		n, err := node.Open(node.Options{Env: e, Config: w.cfg, Hostname: "n1", OnFault: func(err error) { w.Err = err }})
+		n, err := node.Open(node.Options{
+			Env: e, Config: w.cfg, Hostname: "n1", OnFault: func(err error) { w.Err = err }, JournalFixedBytes: w.opts.Fsyncs.JournalFixedBytes,
+		})
 		if err != nil {
 			w.Err = err
 			return

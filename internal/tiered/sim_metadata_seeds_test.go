@@ -20,7 +20,7 @@ func TestTieredMetadataLossSeeds(t *testing.T) {
 	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 4)
 	settings := []string{"rlmm.config.remote.log.metadata.topic.replication.factor=1", "rlmm.config.remote.log.metadata.topic.min.isr=1"}
 	for seed := first; seed < first+n; seed++ {
-		playTiered(t, seed, settings, (*tierRun).metadataLossStory)
+		playSeed(t, seed, settings, (*tierRun).metadataLossStory)
 	}
 }
 

@@ -13,7 +13,13 @@ import (
 // tierRun adds this package's own steps to a TierRun.
 type tierRun struct{ *TierRun }
 
+// playTiered plays a directed story, which has no fsyncs in any seed.
 func playTiered(t testing.TB, seed int, settings []string, story func(*tierRun)) *tierRun {
+	t.Helper()
+	return playSeed(t, seed, append([]string{NoDrawnFsyncs}, settings...), story)
+}
+
+func playSeed(t testing.TB, seed int, settings []string, story func(*tierRun)) *tierRun {
 	t.Helper()
 	return &tierRun{PlayTiered(t, seed, settings, func(r *TierRun) { story(&tierRun{r}) })}
 }

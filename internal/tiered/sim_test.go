@@ -23,7 +23,7 @@ func TestTieredSeeds(t *testing.T) {
 		if seed%5 == 0 {
 			story = (*tierRun).uncleanStory
 		}
-		r := playTiered(t, seed, []string{fmt.Sprintf("follower.fetch.last.tiered.offset.enable=%t", seed%3 == 0)}, story)
+		r := playSeed(t, seed, []string{fmt.Sprintf("follower.fetch.last.tiered.offset.enable=%t", seed%3 == 0)}, story)
 		for name := range total {
 			total[name] += r.Counted(name)
 		}

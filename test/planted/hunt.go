@@ -67,19 +67,19 @@ func (h *hunter) huntWith(b *bug, checks []check) result {
 		if err != nil {
 			return result{verdict: invalid, detail: "it does not build", output: fmt.Sprintln(err)}
 		}
-		for i, seed := range b.seeds(c) {
+		for i, seeds := range b.seeds(c) {
 			if i > 0 && h.isLate() {
 				return result{verdict: undecided, detail: fmt.Sprintf("the time is over after %d runs", i)}
 			}
-			output, err := c.run(binary, b.name, seed)
+			output, err := c.run(binary, b.name, seeds)
 			if err == nil {
 				continue
 			}
-			if output, err := h.runWithout(b, c, seed); err != nil {
+			if output, err := h.runWithout(b, c, seeds); err != nil {
 				return result{verdict: invalid, detail: c.pkg + " fails without the bug", output: fmt.Sprintln(output, err)}
 			}
 			if harm := namedHarm(output); harm != "" {
-				return result{found, fmt.Sprintf("%s %.300s", c.pkg, harm), output, seed}
+				return result{found, fmt.Sprintf("%s %.300s", c.pkg, harm), output, seeds.first}
 			}
 			weakest = result{verdict: unnamed, detail: c.pkg + " " + failedTest(output), output: output}
 		}
@@ -87,18 +87,24 @@ func (h *hunter) huntWith(b *bug, checks []check) result {
 	return weakest
 }
 
-// seeds returns the first seed of each run of a check, or one 0.
-func (b *bug) seeds(c check) (firsts []int) {
+// seedRange selects the seeds of one run. It is zero for a check without seeds.
+type seedRange struct {
+	first       int
+	hasNoFsyncs bool // whatever the seeds draw
+}
+
+// seeds returns the seeds of each run of a check.
+func (b *bug) seeds(c check) (runs []seedRange) {
 	if !c.isSeeded() {
-		return []int{0}
+		return []seedRange{{}}
 	}
 	if b.firstSeed > 0 {
-		firsts = append(firsts, b.firstSeed)
+		runs = append(runs, seedRange{first: b.firstSeed}, seedRange{first: b.firstSeed, hasNoFsyncs: true})
 	}
 	for first := 1; first <= *maxSeeds; first += seedsPerRun {
-		firsts = append(firsts, first)
+		runs = append(runs, seedRange{first: first})
 	}
-	return firsts
+	return runs
 }
 
 // tags lets a listed bug name a long test. A diff meets only what go test runs by default.
@@ -121,8 +127,8 @@ func switchedIn(pkg string, bugs []*bug) []*bug {
 	return slices.DeleteFunc(slices.Clone(bugs), func(b *bug) bool { return !b.isSwitched() || b.checks[0].pkg != pkg })
 }
 
-func (h *hunter) runWithout(b *bug, c check, seed int) (string, error) {
-	return h.once(fmt.Sprint("run ", c, seed), func() (binary string, err error) {
+func (h *hunter) runWithout(b *bug, c check, seeds seedRange) (string, error) {
+	return h.once(fmt.Sprint("run ", c, seeds), func() (binary string, err error) {
 		if b.isSwitched() {
 			binary, err = h.binaryWith(b, c.pkg)
 		} else {
@@ -131,19 +137,22 @@ func (h *hunter) runWithout(b *bug, c check, seed int) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return c.run(binary, "", seed)
+		return c.run(binary, "", seeds)
 	})
 }
 
-func (c check) run(binary, bugName string, firstSeed int) (output string, err error) {
+func (c check) run(binary, bugName string, seeds seedRange) (output string, err error) {
 	cmd := exec.Command(binary, append([]string{"-test.run", c.test + "$", "-test.timeout", "10m"}, c.flags...)...)
 	if c.test != ".*" { // among all tests, the first to fail may name no harm
 		cmd.Args = append(cmd.Args, "-test.failfast")
 	}
 	cmd.Dir = c.pkg
 	cmd.Env = append(os.Environ(), "OTTLA_PLANTED_BUG="+bugName)
-	if firstSeed > 0 {
-		cmd.Env = append(cmd.Env, fmt.Sprint("OTTLA_SIM_FIRST=", firstSeed), fmt.Sprint("OTTLA_SIM_SEEDS=", seedsPerRun))
+	if seeds.first > 0 {
+		cmd.Env = append(cmd.Env, fmt.Sprint("OTTLA_SIM_FIRST=", seeds.first), fmt.Sprint("OTTLA_SIM_SEEDS=", seedsPerRun))
+	}
+	if seeds.hasNoFsyncs {
+		cmd.Env = append(cmd.Env, "OTTLA_SIM_FSYNCS=0")
 	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -60,7 +60,8 @@ func (r *MirrorRun) newSource(l sim.Layout, id string) *sim.Cluster {
 
 // NewSourceAs formats a further cluster, whose machines have names with a prefix.
 func (r *MirrorRun) NewSourceAs(prefix string, l sim.Layout, id string) *sim.Cluster {
-	c := &sim.Cluster{World: r.World, Members: l.Members(), Layout: l, Conns: map[string]*rpc.Client{}, Client: r.NewNode(prefix + "client")}
+	c := &sim.Cluster{World: r.World, Members: l.Members(), Layout: l.Drawn(r.Seed()), Conns: map[string]*rpc.Client{}}
+	c.Client = r.NewNode(prefix + "client")
 	for _, m := range c.Members {
 		m.Name = prefix + m.Name
 	}
