@@ -17,10 +17,14 @@ import (
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
+// slowResponseNotice is what any command may print on a busy machine.
+var slowResponseNotice = regexp.MustCompile(`(?m)^Waiting for \S+ to respond to \w+\.\n`)
+
 // expectResult runs a command once. The pattern is for standard output followed by standard error.
 func expectResult(t *testing.T, line string, wantCode int, pattern string) {
 	t.Helper()
-	if code, out, errs := typed(t, line); code != wantCode || !regexp.MustCompile("(?s)"+pattern).MatchString(out+errs) {
+	code, out, errs := typed(t, line)
+	if code != wantCode || !regexp.MustCompile("(?s)"+pattern).MatchString(out+slowResponseNotice.ReplaceAllString(errs, "")) {
 		t.Errorf("%s: want exit code %d and %s, got %d and:\n%s%s", line, wantCode, pattern, code, out, errs)
 	}
 }
