@@ -248,7 +248,8 @@ func TestRetentionSparesSomeKeptRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newKeptRun(t, 1)
-			file, data, topicID := "t-7"+randomID+firstFile, r.batchAt(-time.Hour), r.topicID
+			file, data := "t-7"+randomID+firstFile, r.batchAt(-time.Hour)
+			topicID := r.topicID
 			if c.file != "" {
 				file = c.file
 			}

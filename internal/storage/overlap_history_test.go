@@ -70,7 +70,8 @@ func newOverlapHistory(t *testing.T, seed uint64) *overlapHistory {
 	if h.hasJournal {
 		h.options = withSegmentsOf(oneOf(4000, 1<<20, 1<<20))
 	}
-	h.options.Dir, h.options.Compacted, h.options.OnCheckpointsStale = "/d/t-0", true, h.checkpoint
+	h.options.Dir, h.options.Compacted = "/d/t-0", true
+	h.options.OnCheckpointsStale = h.checkpoint
 	h.options.Config.IndexBytes, h.options.Config.DeleteDelay = 4096, 10*time.Second
 	if h.hasJournal || w.Workload.Chance(0.3) {
 		h.options.Config.FlushMessages = 1
@@ -187,7 +188,9 @@ func (h *overlapHistory) truncate() error {
 	}
 	err := h.log.TruncateTo(to)
 	h.note(func() {
-		h.written, h.promised, h.truncatingTo = h.written[:len(h.written)-n], min(h.promised, to), math.MaxInt64
+		h.written = h.written[:len(h.written)-n]
+		h.promised = min(h.promised, to)
+		h.truncatingTo = math.MaxInt64
 		h.truncations++
 	})
 	return err

@@ -289,7 +289,12 @@ func (f slowFile) Sync() error                                   { return f.disk
 
 // In virtual time, only the fsyncs set a limit.
 func TestFourThousandPartitionsTake100MBASecond(t *testing.T) {
-	const partitions, batchBytes, batchesPerMs, seconds = 4000, 1250, 80, 20
+	const (
+		partitions   = 4000
+		batchBytes   = 1250
+		batchesPerMs = 80
+		seconds      = 20
+	)
 	synctest.Test(t, func(t *testing.T) {
 		disk, stats := &slowDisk{Env: real.New(real.Options{InBubble: true})}, new(Stats)
 		j, err := Create(disk, Options{

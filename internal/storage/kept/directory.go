@@ -59,7 +59,8 @@ func (d *directory) refresh(causes map[string]string) error {
 			e = d.newEntry(item.Path)
 		}
 		if item != e.listed {
-			e.listed, e.dating, e.datingErr = item, nil, nil
+			e.listed = item
+			e.dating, e.datingErr = nil, nil
 		}
 		e.Item = item
 		if topic, ok := d.host.Topic(item.TopicID); ok {
