@@ -63,8 +63,13 @@ func newOverlapHistory(t *testing.T, seed uint64) *overlapHistory {
 	oneOf := func(values ...int) int { return values[w.Workload.IntN(len(values))] }
 	h := &overlapHistory{
 		interleaving: &interleaving{Node: w.NewNode("n"), world: w}, t: t, hasJournal: seed%2 == 0, truncatingTo: math.MaxInt64,
-		truncateOneIn: oneOf(5, 20, 1000), gapOneIn: oneOf(4, 1000), epochOneIn: oneOf(3, 20, 1000),
-		writesLeft: 1 + w.Workload.IntN(oneOf(10, 25, 1000)),
+		truncateOneIn: oneOf(5, 20, 1000), gapOneIn: oneOf(4, 1000), writesLeft: math.MaxInt,
+	}
+	if h.hasJournal { // its laps need many writes
+		h.epochOneIn = oneOf(3, 20)
+	} else {
+		h.epochOneIn = oneOf(3, 20, 1000)
+		h.writesLeft = 1 + w.Workload.IntN(oneOf(10, 25, 1000))
 	}
 	h.options = withSegmentsOf(oneOf(1500, 4000))
 	if h.hasJournal {

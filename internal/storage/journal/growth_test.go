@@ -238,9 +238,11 @@ func TestReplaySkipsOnlyHoles(t *testing.T) {
 	file, err := e.FS().Open(dir+"/"+layout.JournalFile, os.O_RDWR, 0)
 	f.must(err)
 	defer file.Close()
-	if err := file.Punch(headerBytes+100<<10, headerBytes+3<<20); err != nil {
+	err = file.Punch(headerBytes+100<<10, headerBytes+3<<20)
+	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skip("the file system makes no holes: ", err)
 	}
+	f.must(err)
 	counted := &countedFile{File: file}
 	r := &reader{file: counted}
 	f.must(r.survey(directoryID))
@@ -331,8 +333,32 @@ func TestAnOldLapWaitsForTheOtherHalf(t *testing.T) {
 	x := newTimed(t, 1, 1)
 	x.node.HoldJobs("free-journal")
 	x.load("needed", 10)
+	for range 10 {
+		x.w.RunFor(10 * time.Second)
+		x.load("load", 10)
+	}
+	if !x.has("needed") {
+		t.Fatalf("lap %d has overwritten an entry whose segment was never fsynced", x.lap)
+	}
 	x.w.RunFor(10 * time.Minute)
 	if x.lap != 2 || !x.has("needed") {
 		t.Errorf("the journal is in lap %d, although the segment has had no fsync", x.lap)
+	}
+}
+
+// Lap 3 has grown too, but less than lap 1, whose rest goes back to the file system.
+func TestAPunchSparesTheLapThatHasJustEnded(t *testing.T) {
+	x := newTimed(t, 1, 200)
+	x.load("load", 700)
+	x.w.RunUntil(2*time.Minute, func() bool { return x.lap == 3 })
+	x.node.HoldJobs("free-journal")
+	x.load("load", 400)
+	x.load("needed", 10)
+	x.w.RunFor(2 * time.Minute)
+	if x.lap != 4 || x.w.Counted("hole punched") == 0 {
+		t.Fatalf("the journal is in lap %d, after %d punches", x.lap, x.w.Counted("hole punched"))
+	}
+	if !x.has("needed") {
+		t.Error("an entry is lost, and its segment was never fsynced")
 	}
 }
