@@ -57,6 +57,7 @@ type Window struct {
 	// size is what the stream moves in queueTime, and copySize what its copies move in copyTime.
 	size, copySize int64
 	hasQueue       bool // the last reported push took longer than queueTime
+	pushCost       pushCost
 
 	largePushes int   // those in flight that are not small
 	pushBytes   int64 // of the last such push
@@ -80,7 +81,7 @@ func (w *Window) IsOpen(now time.Duration) bool {
 		return false
 	case w.hasQueue && w.roundTrip.isOutdated(now):
 		return false // the queue may be a longer route, so the stream drains for a ping
-	case w.hasQueue && w.load.total < int64(len(w.inFlight))*tinyPushBytes:
+	case (w.hasQueue || w.pushCost.isHigh(now)) && w.load.total < int64(len(w.inFlight))*tinyPushBytes:
 		return false // the cost is per push or per write, so records must share them
 	case w.load.total < smallPushBytes && w.roundTrip.value > 0 && w.roundTrip.value < shortRoundTrip:
 		return false
@@ -173,6 +174,7 @@ func (w *Window) OnUpdate(u protocol.StreamUpdate, now time.Duration) {
 		if p.load.total >= smallPushBytes {
 			w.largePushes--
 		}
+		w.pushCost.onReport(p, now)
 		w.resize(p, max(now-p.sentAt, time.Microsecond))
 	}
 	if n == len(w.inFlight) {

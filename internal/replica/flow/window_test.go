@@ -207,3 +207,29 @@ func TestACreditCoversWhatIsInFlight(t *testing.T) {
 		}
 	}
 }
+
+func TestTinyPushesWaitForEachOtherOnlyIfEachCostsTheFollowerTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		took     []time.Duration // by four pushes that are 4 ms apart
+		wantOpen bool
+	}{
+		"a long route":    {[]time.Duration{80 * ms, 80 * ms, 80 * ms, 80 * ms}, true},
+		"a longer route":  {[]time.Duration{80 * ms, 80 * ms, 120 * ms, 120 * ms}, true},
+		"a lost packet":   {[]time.Duration{80 * ms, 160 * ms, 156 * ms, 152 * ms}, true},
+		"a slow follower": {[]time.Duration{80 * ms, 96 * ms, 112 * ms, 128 * ms}, false},
+	} {
+		w := NewBudgets(unlimited, unlimited).NewWindow(1)
+		for i := range c.took {
+			w.OnSent(loadOf(100, Class{}), false, time.Duration(i)*4*ms)
+		}
+		var now time.Duration
+		for i, took := range c.took {
+			now = time.Duration(i)*4*ms + took
+			w.OnUpdate(protocol.StreamUpdate{Received: uint64(i + 1)}, now)
+		}
+		w.OnSent(loadOf(100, Class{}), false, now)
+		if w.IsOpen(now) != c.wantOpen || !w.IsOpen(now+time.Second) {
+			t.Errorf("%s: open is %t, and %t a second later", name, w.IsOpen(now), w.IsOpen(now+time.Second))
+		}
+	}
+}
