@@ -21,6 +21,7 @@ type slowLog struct {
 	hasSlowFollower bool
 	appended        []int64
 	maxProduces     int
+	exemptsSmall    bool
 }
 
 func (l *slowLog) produce(ctx *rpc.Context, _ *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
@@ -75,7 +76,16 @@ func TestWhenAConnectionReadsItsProduceRequests(t *testing.T) {
 }
 
 func TestTheSettingLimitsTheProduceRequestsInProgress(t *testing.T) {
-	for setting, want := range map[string]int{"": 6, "ottla.max.in.flight.produce.requests=1": 1, "ottla.max.in.flight.produce.requests=32": 32} {
+	const key = "ottla.max.in.flight.produce.requests="
+	for _, c := range []struct {
+		setting            string
+		requestBytes, want int
+		hasSlowFollower    bool
+	}{
+		{"", 1000, 32, false}, {"", 10_000, 14, false}, {"", 50_000, 6, false}, {"", 1000, 1, true},
+		{key + "1", 1000, 1, false}, {key + "6", 1000, 6, false}, {key + "32", 10_000, 32, false},
+	} {
+		setting, want := c.setting, c.want
 		entries, _ := config.ParseProperties("server.properties", []byte("process.roles=broker\nnode.id=1\n"+
 			"controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=c:9093\n"+setting))
 		cfg, err := config.New(entries)
@@ -84,7 +94,8 @@ func TestTheSettingLimitsTheProduceRequestsInProgress(t *testing.T) {
 		}
 		w := sim.NewWorld(1, sim.Options{})
 		log := &slowLog{world: w, node: w.NewNode("n"), took: time.Hour, maxProduces: OptionsFrom(cfg).MaxProducesInFlight}
-		p := &timedProducer{node: w.NewNode("producer"), requestBytes: 1000, sent: make([]int64, 40)}
+		log.exemptsSmall, log.hasSlowFollower = OptionsFrom(cfg).ExemptsSmallProduces, c.hasSlowFollower
+		p := &timedProducer{node: w.NewNode("producer"), requestBytes: c.requestBytes, sent: make([]int64, 40)}
 		p.node.Net().Dial(log.serve(t), env.DialOptions{}, p)
 		w.RunFor(500 * time.Millisecond)
 		if len(log.appended) != want {
@@ -98,6 +109,7 @@ func (l *slowLog) serve(t *testing.T) (addr string) {
 	s := New(l.node, Options{
 		KRaftVersion: func() int16 { return 1 }, Image: func() *image.Image { return image.Empty },
 		MaxRequest: megabyte, MaxInFlight: 32, MaxProducesInFlight: l.maxProduces, MaxInFlightBytes: 8 * megabyte,
+		ExemptsSmallProduces: l.exemptsSmall,
 	})
 	addr, err := s.Listen("PLAINTEXT", "n:9092", OnBroker)
 	if err != nil {

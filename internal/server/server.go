@@ -51,7 +51,9 @@ type Options struct {
 	// MaxProducesInFlight, if positive, replaces MaxInFlight for Produce. Behind a slow follower, a write waits
 	// for that many requests of every other producer. An idempotent producer sends up to five.
 	MaxProducesInFlight int
-	MaxInFlightBytes    int
+	// ExemptsSmallProduces lifts MaxProducesInFlight while a connection's requests are small.
+	ExemptsSmallProduces bool
+	MaxInFlightBytes     int
 
 	// ClusterID and NodeID are compared with those that a client expects (KIP-1242).
 	ClusterID string
@@ -65,11 +67,13 @@ type Options struct {
 
 // OptionsFrom builds Options from a node's static configuration.
 func OptionsFrom(n *config.Node) Options {
+	const producesKey = "ottla.max.in.flight.produce.requests"
+	_, limitsProduces := n.Given(producesKey)
 	o := Options{
 		MaxRequest: n.Int("socket.request.max.bytes"),
 		SendBuffer: n.SocketBuffer("socket.send.buffer.bytes"), ReceiveBuffer: n.SocketBuffer("socket.receive.buffer.bytes"),
 		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID, Settings: n,
-		MaxProducesInFlight: n.Int("ottla.max.in.flight.produce.requests"),
+		MaxProducesInFlight: n.Int(producesKey), ExemptsSmallProduces: !limitsProduces,
 	}
 	if _, given := n.Given("socket.listen.backlog.size"); given {
 		o.Backlog = n.Int("socket.listen.backlog.size")
