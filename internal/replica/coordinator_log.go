@@ -75,7 +75,7 @@ type Salvage = func(log Log, offset int64, maxBytes int) (b []byte, from int64, 
 // SetSalvage gives the Manager package repair's way to find good batches among damaged ones.
 func (m *Manager) SetSalvage(fn Salvage) { m.salvage.Store(&fn) }
 
-// AppendAsLeader appends one batch and returns its last offset, without waiting for the followers.
+// AppendAsLeader appends one batch and returns its last offset, without waiting for the followers or an fsync.
 // This broker must lead in leaderEpoch, with at least min.insync.replicas in the ISR.
 func (l *CoordinatorLog) AppendAsLeader(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error) {
 	return l.AppendWith(leaderEpoch, batch, AppendOptions{})
@@ -111,6 +111,7 @@ func (l *CoordinatorLog) writableLocked(leaderEpoch int32) error {
 // AppendWith is AppendAsLeader with the options that a transactional batch needs.
 func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o AppendOptions) (lastOffset int64, err error) {
 	o.Origin = FromCoordinator
+	o.DeferFlush = true
 	p := l.p
 	lastOffset, err = func() (int64, error) {
 		p.mu.RLock()
@@ -123,7 +124,7 @@ func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o App
 			return -1, diskError(err)
 		}
 		p.onAppend(true /* isAwaited */)
-		p.advanceHighWatermark()
+		p.advanceOnceFlushed()
 		return info.LastOffset, nil
 	}()
 	if err == nil {

@@ -39,6 +39,27 @@ func (a *Append) flush() {
 	a.pendingFlushes, a.pendingEntries = a.pendingFlushes[:0], a.pendingEntries[:0]
 }
 
+// advanceOnceFlushed follows an append of a coordinator or a mirror, which waits for the high watermark and not for
+// its fsync. That runs in the background, beside those of the followers and of other partitions. The caller holds mu,
+// and this broker leads.
+func (p *Partition) advanceOnceFlushed() {
+	if !p.log.current.NeedsFlush() {
+		p.advanceHighWatermark()
+	} else if p.unflushedAppends.Add(1) == 1 {
+		p.m.env.Go("flush", p.flushBehind)
+	}
+}
+
+// flushBehind fsyncs the log until no append has come during the last fsync. A hung disk thus holds one job.
+func (p *Partition) flushBehind() {
+	for covered := p.unflushedAppends.Load(); covered > 0; covered = p.unflushedAppends.Add(-covered) {
+		if log := p.Log(); log != nil {
+			_ = log.GroupFlush() // on an error, the log takes its directory offline
+		}
+		p.advanceAndWake()
+	}
+}
+
 // failIf fails the entry with err, unless err is nil.
 func (e *AppendEntry) failIf(err error) {
 	if err != nil {

@@ -1,6 +1,12 @@
 package replica
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
 
 func TestOneProducersFsyncDoesNotCommitAnothersAppend(t *testing.T) {
 	w := newWorld(t)
@@ -44,4 +50,40 @@ func TestLoweringFlushMessagesDoesNotStopTheHighWatermark(t *testing.T) {
 	w.replay(setting("0", "flush.messages", "1"))
 	w.fetch(2, 0, 0, part("0", 1))
 	partitions[0].expectHigh(t, 1)
+}
+
+// A coordinator and a mirror go on without their fsync, and only the high watermark tells them of it.
+func TestAppendsThatFlushBehindCommitOnlyWhatIsDurable(t *testing.T) {
+	for name, appendOne := range map[string]func(*world, *Partition) error{
+		"a coordinator": func(w *world, _ *Partition) error {
+			log, err := w.CoordinatorLog("t", 0)
+			if err == nil {
+				_, err = log.AppendAsLeader(0, records(1))
+			}
+			return err
+		},
+		"a mirror": func(w *world, p *Partition) error {
+			w.SetMirrorTopics(map[uuid.UUID]MirrorTopic{p.ID: {ReadOnly: true}})
+			end := p.Log().EndOffset()
+			return p.AppendMirrored(0, end, -1, leaderBatch(end, 0, 1))
+		},
+	} {
+		s := sim.NewWorld(1, sim.Options{})
+		w := &world{sim: s, node: s.NewNode("n1")}
+		disk := &slowSegments{Node: w.node}
+		w.testManager = newTestManager(t, disk, "/logs", func(done func() bool) { s.RunUntil(time.Second, done) })
+		w.replay(brokerRecord(1))
+		p := w.create("t", 1, 1)
+		w.replay(setting("t", "flush.messages", "1"))
+
+		must(t, appendOne(w, p))
+		p.advanceAndWake() // as a follower's fetch would
+		if p.Log().DurableEnd() != 0 || p.HighWatermark() != 0 {
+			t.Errorf("%s: right after an append, the log is durable up to %d, and committed up to %d", name, p.Log().DurableEnd(), p.HighWatermark())
+		}
+		disk.meanwhile = func() { must(t, appendOne(w, p)) }
+		if s.RunFor(10 * time.Millisecond); p.Log().DurableEnd() != 2 || p.HighWatermark() != 2 {
+			t.Errorf("%s: after an append during the fsync, the log is durable up to %d, and committed up to %d", name, p.Log().DurableEnd(), p.HighWatermark())
+		}
+	}
 }

@@ -136,7 +136,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, end, restartAt int64, batc
 			return err
 		}
 		p.countAppend(records, int64(len(batches)))
-		p.advanceHighWatermark()
+		p.advanceOnceFlushed()
 		return nil
 	})
 }

@@ -53,6 +53,7 @@ type Partition struct {
 	// followerThrottled if they throttle replication to it.
 	leaderThrottled, followerThrottled atomic.Bool
 	lagPlusOne                         atomic.Int64 // see FollowerLag
+	unflushedAppends                   atomic.Int64 // those that flushBehind has yet to cover; it runs while there are any
 
 	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset

@@ -444,5 +444,8 @@ func (h *sharedHistory) compare() {
 			}
 		}
 		l.batches, l.epoch = got, l.epoch+1
+		if log.DurableEnd() == log.EndOffset() { // a follower would confirm them without an fsync
+			l.acknowledged = len(got)
+		}
 	}
 }

@@ -11,20 +11,22 @@ import (
 )
 
 // This file lets a log satisfy flush.messages through its directory's journal. Only the active
-// segment is ever linked to the journal, and the link ends before anything but an append changes that
+// segment gets entries, and a link ends before anything but an append or a roll changes its
 // segment. docs/design/5-storage.md has the reasons.
 
 // journalState is written under Log.mu.
 type journalState struct {
 	journal *journal.Journal            // nil if the log fsyncs only its own files
-	link    atomic.Pointer[journalLink] // set while the journal may have entries of the log
+	link    atomic.Pointer[journalLink] // set while the journal may have entries of the active segment
+	rolled  atomic.Pointer[journalLink] // the link of a segment that has rolled, until unlinkRolled; never beside link
 }
 
 // journalLink is a log's link to the journal.
 type journalLink struct {
 	*journal.Link
 	journal *journal.Journal
-	// Every byte of the active segment below position is durable in the segment, or is in the journal
+	segment *segment.Segment
+	// Every byte of the segment below position is durable in the segment, or is in the journal
 	// once ticket is durable. end is the offset that follows the last entry. Guarded by Log.mu.
 	position, end int64
 	ticket        journal.Ticket
@@ -49,14 +51,22 @@ func (l *Log) UseJournal(j *journal.Journal) {
 // DurableEnd returns the offset below which all records survive a crash, in the segments or in the
 // journal.
 func (l *Log) DurableEnd() int64 {
-	if link := l.journaling.link.Load(); link != nil {
+	if link := l.journaling.anyLink(); link != nil {
 		return max(l.flushing.recoveryPoint.Load(), link.durableEnd.Load())
 	}
 	return l.flushing.recoveryPoint.Load()
 }
 
+// anyLink returns the link that has a marker, or nil. It reads in the order in which a roll moves a link.
+func (j *journalState) anyLink() *journalLink {
+	if link := j.link.Load(); link != nil {
+		return link
+	}
+	return j.rolled.Load()
+}
+
 // maxParallelFlushes is how many logs of one GroupFlushAll fsync their own files at the same time.
-const maxParallelFlushes = 16
+const maxParallelFlushes = 32
 
 // GroupFlushAll calls GroupFlush for each log, and passes any error to failed, on the caller's
 // goroutine. The logs that use a journal share one fsync, and the others are fsynced side by side.
@@ -201,6 +211,9 @@ func (l *Log) linkJournal() error {
 	if position == v.size || !l.journaling.journal.Accepts(v.size-position) {
 		return nil
 	}
+	if err := l.revokeRolled(); err != nil {
+		return err
+	}
 	link, err := l.journaling.journal.Link(l.dir, s.Base, s)
 	if err != nil {
 		return err
@@ -214,41 +227,6 @@ func (l *Log) linkJournal() error {
 	if err := l.epochs.Flush(); err != nil {
 		return err
 	}
-	l.journaling.link.Store(&journalLink{Link: link, journal: l.journaling.journal, position: position})
+	l.journaling.link.Store(&journalLink{Link: link, journal: l.journaling.journal, segment: s, position: position})
 	return nil
-}
-
-// leaveJournal ends the log's use of the journal for good.
-func (l *Log) leaveJournal() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.journaling.journal = nil
-	if l.journaling.link.Load() == nil {
-		return nil
-	}
-	if l.health.failure != nil || l.health.closed {
-		return l.closedError()
-	}
-	return l.failOnError(l.unlinkJournal())
-}
-
-// unlinkJournal makes the journal's entries for this log unnecessary, and then revokes them durably.
-// It precedes a roll, a truncation, a rename of the directory and a clean close. mu is held.
-func (l *Log) unlinkJournal() error {
-	link := l.journaling.link.Load()
-	if link == nil {
-		return nil
-	}
-	if l.flushing.recoveryPoint.Load() < link.end {
-		if err := l.views.published.active().SyncRecords(); err != nil {
-			return err
-		}
-		l.flushing.recoveryPoint.Store(l.views.published.end)
-	}
-	l.journaling.link.Store(nil)
-	l.flushing.dirChanges++
-	if err := link.Revoke(l.fsys); err != nil {
-		return err
-	}
-	return l.syncDir()
 }

@@ -22,6 +22,15 @@ func (l *Log) RejectedStart() int64 { return l.loaded.rejectedStart }
 // always false without LogOptions.CheckStart.
 func (l *Log) StartMoved() bool { return l.removals.startMoved.Load() }
 
+// PrepareStartCheckpoint does the fsyncs that StartCheckpoint would do after AdvanceStart, so that many logs can do
+// them side by side. An error fails the log.
+func (l *Log) PrepareStartCheckpoint() error {
+	l.mu.Lock()
+	l.storeStartMarkIfUsable()
+	l.mu.Unlock()
+	return l.FlushEpochs()
+}
+
 // confirmStart makes the leader epochs on disk agree with a log start offset that is about to be
 // checkpointed. mu is held.
 func (l *Log) confirmStart(start int64) {

@@ -37,6 +37,13 @@ func (l *Log) storeStartMark() error {
 	return nil
 }
 
+// storeStartMarkIfUsable is storeStartMark for any log. On an error, the log takes its directory offline.
+func (l *Log) storeStartMarkIfUsable() {
+	if !l.health.closed && l.health.failure == nil {
+		_ = l.failOnError(l.storeStartMark())
+	}
+}
+
 func (ld *loader) loadStartMark() error {
 	if len(ld.marks.starts) == 0 {
 		return nil

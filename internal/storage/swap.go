@@ -33,6 +33,9 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 	if !l.hasSegments(old) {
 		return ErrCleaningAborted
 	}
+	if err := l.lockAndUnlinkRolled(); err != nil {
+		return err
+	}
 	err := s.Rename(layout.SwapSuffix)
 	if err == nil {
 		err = l.fsys.SyncDir(l.dir)

@@ -10,7 +10,7 @@
 //
 // # Why nothing is lost, and nothing returns
 //
-// Only a log's active segment has entries, and only while everything before them is durable. An entry
+// Only a log's active segment gets entries, and only while everything before them is durable. An entry
 // counts only while its marker file exists. A start replays and removes the journals of all directories
 // before it loads any log. The metadata log never uses the journal.
 //
@@ -19,10 +19,10 @@
 //   - Before a truncation, or before a log is deleted, set aside or replaced by a move, the log removes
 //     its marker. That needs no space in the journal, and no other log's lock. A new log of the same
 //     name has no marker for the old entries.
-//   - In a roll, the old segment loses its marker. Before the new segment gets a marker, the log fsyncs
-//     the old segment, its producer snapshot, the leader epochs and the directory.
-//   - Retention, compaction, repairs and tiering change only sealed segments, and first roll the active
-//     segment if they need it. Replay creates no file.
+//   - After a roll, the old segment keeps its marker. Before the new segment gets one in its place,
+//     the log fsyncs the old segment, its producer snapshot, the leader epochs and the directory.
+//   - Retention, compaction, repairs and tiering change only sealed segments, and first remove the marker
+//     that one of those may still have. Replay creates no file.
 //   - DeleteRecords stores the log start offset in its checkpoint and in the leader epochs, which
 //     replay does not touch.
 //   - The target of a move is closed, and so fsynced, before it replaces the source.
@@ -65,8 +65,7 @@
 // # Speed
 //
 // The fsyncs that free a half are spread over the time in which the next half fills to its middle,
-// because all at once they would double the latency of writes (free.go). A coordinator holds its log's
-// lock while it waits for the journal, so only its own batching groups its appends.
+// because all at once they would double the latency of writes (free.go).
 //
 // These were measured, and gain too little: O_DIRECT, fsyncs through Linux AIO, pauses between fsyncs
 // and larger entries.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -178,7 +179,7 @@ func TestARecordCannotPassForAFrame(t *testing.T) {
 		forged := sealFrame(make([]byte, frameHeaderBytes), f.id+1, 7, 0)
 		f.must(f.commitEach(append(make([]byte, sectorBytes-frameHeaderBytes-entryHeaderBytes), forged...), f.segments[0]))
 		f.must(disk.Corrupt("/d/"+layout.JournalFile, headerBytes+100, 1))
-		if r, err := Replay(e, "/d", directoryID); err != nil || r != (Report{}) {
+		if r, err := Replay(e, "/d", directoryID); err != nil || !reflect.DeepEqual(r, Report{}) {
 			t.Errorf("a torn frame gives %+v, %v", r, err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -38,6 +39,10 @@ func Replay(e env.Env, dir string, directoryID uuid.UUID, elsewhere ...Marker) (
 	if err != nil {
 		return p.Report, fmt.Errorf("replay the journal: %w", err)
 	}
+	for _, t := range p.touched {
+		p.Synced = append(p.Synced, t.path)
+	}
+	slices.Sort(p.Synced)
 	return p.Report, nil
 }
 

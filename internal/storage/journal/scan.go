@@ -22,6 +22,8 @@ type Report struct {
 	// a marker refers to, Bytes their data, and Logs their logs.
 	Entries, Replayed, Bytes int64
 	Logs                     int
+	// Synced has the sorted paths of the segments that Replay has fsynced.
+	Synced []string
 }
 
 // reader reads a journal that no process is writing.

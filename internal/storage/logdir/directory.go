@@ -271,6 +271,7 @@ func (m *Manager) takeOffline(d *directory, err error) {
 			l.Fail(err)
 		}
 		_ = d.journal.Load().Close()
+		m.reportFullJournal(d, "")
 	})
 	if m.opts.OnOffline != nil {
 		m.opts.OnOffline(d.ID, partitions, futurePartitions, err)

@@ -201,6 +201,7 @@ func (m *Manager) writeRecoveryPoints(d *directory) error {
 // writeLogStarts writes log-start-offset-checkpoint. It leaves out the logs that simply start at
 // their first segment.
 func (m *Manager) writeLogStarts(d *directory) error {
+	m.prepareLogStarts(d)
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
 	listed := map[storage.TopicPartition]int64{}

@@ -94,6 +94,7 @@ func (ld *directoryLoad) replayJournal(all []directoryLoad) error {
 	} else {
 		r, err = journal.Replay(m.env, d.Path, d.ID, elsewhere...)
 		ld.replayed = err == nil
+		ld.synced = r.Synced
 	}
 	switch {
 	case err != nil:

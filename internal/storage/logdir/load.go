@@ -96,6 +96,7 @@ type directoryLoad struct {
 	hasJournal bool
 	replayed   bool             // the journal has been replayed, as far as it is intact
 	markers    []journal.Marker // of the directory's logs
+	synced     []string         // see journal.Report.Synced
 
 	loaded  atomic.Int32 // the number of logs that have been opened
 	visited atomic.Int32 // the number of subdirectories that have been looked at, with or without a log
@@ -305,20 +306,26 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	if !isConfirmed {
 		ld.unconfirmedCleaned.Add(1)
 	}
-	switch {
-	case l.NeedsFlushAfterRecovery():
-		if err := l.FlushRecovered(); err != nil {
-			return nil, errors.Join(err, l.CloseFiles())
-		}
-	case !ld.clean || l.HasUnsyncedMarks():
-		ld.mu.Lock()
-		ld.unflushed = append(ld.unflushed, l)
-		ld.mu.Unlock()
+	if err := ld.settle(l); err != nil {
+		return nil, errors.Join(err, l.CloseFiles())
 	}
 	if future {
 		return l, ld.addFuture(l)
 	}
 	return l, m.add(l, ld.d, currentLog)
+}
+
+// settle does the fsyncs that a loaded log needs before it is served, and leaves the others to flushRecoveredLater.
+func (ld *directoryLoad) settle(l *storage.Log) error {
+	if l.NeedsFlushAfterRecovery() {
+		return l.FlushRecovered()
+	}
+	if !ld.clean || l.HasUnsyncedMarks() {
+		ld.mu.Lock()
+		ld.unflushed = append(ld.unflushed, l)
+		ld.mu.Unlock()
+	}
+	return l.SyncRecoveredRecords(ld.synced)
 }
 
 // flushPauseFactor is the pause after flushing a recovered log, as a multiple of that flush's

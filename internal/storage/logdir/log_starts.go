@@ -28,6 +28,14 @@ func (m *Manager) CheckpointLogStarts(partitions []storage.TopicPartition) {
 	}
 }
 
+// prepareLogStarts spares writeLogStarts two fsyncs in series for each log whose start has moved.
+func (m *Manager) prepareLogStarts(d *directory) {
+	moved := slices.DeleteFunc(m.logsIn(d), func(l *storage.Log) bool { return !l.StartMoved() })
+	m.env.Each("prepare-log-start", createConcurrency, len(moved), func(i int) {
+		_ = moved[i].PrepareStartCheckpoint() // on an error, the log takes its directory offline
+	})
+}
+
 // durableStart returns a log's entry in log-start-offset-checkpoint. It first rewrites the file unless the entry is
 // at least atLeast. That write lists all logs, so it serves the rest of a round of retention too.
 func (m *Manager) durableStart(d *directory, tp storage.TopicPartition, atLeast int64) (int64, error) {
