@@ -75,19 +75,6 @@ func TestUniform(t *testing.T) {
 	}
 }
 
-func TestShared(t *testing.T) {
-	churn(Shared, true, func(members []Member, result []assignment, owners map[unit][]int) {
-		for u, o := range owners {
-			if len(o) < max(len(members)/len(owners), 1) || len(o) > ceilDiv(len(members), len(owners)) {
-				t.Fatalf("%v, one of %d partitions, has %d of %d members", u, len(owners), len(o), len(members))
-			}
-		}
-		if slices.ContainsFunc(result, func(a assignment) bool { return len(a) == 0 }) {
-			t.Fatalf("a member is idle: %v", result)
-		}
-	})
-}
-
 func TestTasks(t *testing.T) {
 	tasks := coordinator.ListField(sized("8"), func(e membership.Entry) unit { return e.Unit })
 	workers := []Worker{{Process: "a", Tags: []string{"x"}}, {Process: "b", Tags: []string{"x"}}, {Process: "c", Tags: []string{"y"}}, {Process: "c", Tags: []string{"y"}}}

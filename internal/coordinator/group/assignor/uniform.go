@@ -219,38 +219,3 @@ func Range(members []Member, partitions Partitions) []assignment {
 }
 
 func ceilDiv(a, b int) int { return (a + b - 1) / b }
-
-// Shared leaves no partition and no subscriber out. Where subscribers outnumber partitions, each gets
-// one partition and the partitions are shared evenly.
-func Shared(members []Member, partitions Partitions) []assignment {
-	b := newBalancer(members)
-	for _, p := range pools(members, partitions) {
-		if clear(b.load); len(p.units) >= len(p.members) {
-			b.distribute(p)
-		} else if len(p.units) > 0 {
-			b.share(p, members)
-		}
-	}
-	return b.finish()
-}
-
-// share is distribute with the sides swapped: it distributes the members over the partitions.
-func (b *balancer) share(p *pool, members []Member) {
-	swapped, inner := &pool{}, newBalancer(make([]Member, len(p.units)))
-	for i := range p.units {
-		swapped.members = append(swapped.members, i)
-	}
-	for _, m := range p.members {
-		seat := unit{Partition: int32(m)}
-		swapped.units = append(swapped.units, seat)
-		if i := slices.IndexFunc(p.units, members[m].Previous.Has); i >= 0 {
-			inner.owner[seat] = i
-		}
-	}
-	inner.distribute(swapped)
-	for i, seats := range inner.result {
-		for _, seat := range seats {
-			b.add(int(seat.Partition), p.units[i])
-		}
-	}
-}
