@@ -49,6 +49,9 @@ func (s *transcript) compare() {
 		s.t.Fatal(err)
 	}
 	want := slices.Collect(strings.Lines(string(text)))
+	if !*kafka {
+		want = s.applyDifferences(want, strings.TrimSuffix(file, ".txt")+".diff")
+	}
 	if slices.Equal(want, s.lines) {
 		return
 	}
@@ -62,6 +65,33 @@ func (s *transcript) compare() {
 		}
 	}
 	s.t.Errorf("the transcript differs from %s:\n%s", file, cmp.Or(report.String(), "in the order or number of its lines"))
+}
+
+// applyDifferences changes the lines in which Ottla is meant to differ from Kafka. The file, if there is one, is
+// like a unified diff: a line starts with "-" for Kafka's, "+" for Ottla's, a space for context, or "#" for the reason.
+func (s *transcript) applyDifferences(lines []string, file string) []string {
+	text, err := os.ReadFile(file)
+	if err != nil && !os.IsNotExist(err) {
+		s.t.Fatal(err)
+	}
+	at := 0
+	for line := range strings.Lines(string(text)) {
+		skipped := slices.Index(lines[at:], line[1:])
+		switch {
+		case line[0] == '#':
+		case line[0] == '+':
+			lines = slices.Insert(lines, at, line[1:])
+			at++
+		case skipped < 0:
+			s.t.Fatalf("%s has a line that Kafka's transcript lacks: %s", file, line)
+		case line[0] == '-':
+			at += skipped
+			lines = slices.Delete(lines, at, at+1)
+		default:
+			at += skipped + 1
+		}
+	}
+	return lines
 }
 
 // topic creates a topic, whose id the transcript then prints as its name.

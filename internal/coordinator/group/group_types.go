@@ -91,7 +91,7 @@ func (s *shard) newServerAssignedGroup(id string, kind groupType) *serverAssigne
 	g := &serverAssignedGroup{id: id, kind: kind}
 	switch kind {
 	case shareType:
-		g.protocolGroup = sharegroup.New(id, s.rt.Shard, s.host, s.host)
+		g.protocolGroup = sharegroup.New(id, s.rt.Shard, s.host)
 	case streamsType:
 		g.protocolGroup = streams.New(id, s.rt.Shard, s.host)
 	default:

@@ -72,23 +72,33 @@ func (s *Service) ShareGroupHeartbeat(
 	ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse),
 ) {
 	var resp *protocol.ShareGroupHeartbeatResponse
-	validationErr := cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req))
-	s.runAndCommit("ShareGroupHeartbeat", req.GroupId, validationErr, func(sh *shard) error {
-		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil, ctx); err != nil {
-			return err
-		}
-		return withGroup(sh, req.GroupId, shareType, req.MemberEpoch == membership.JoinEpoch, func(g *sharegroup.Group) (err error) {
-			resp, err = g.Heartbeat(s.clientOf(ctx), req)
-			return err
-		})
-	}, func(err error) {
+	done := func(err error) {
 		if err != nil {
 			s.noteHeartbeatError(ctx, req.GroupId, req.MemberEpoch, err)
 			resp = protocol.NewShareGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		}
 		respond(resp)
-	})
+	}
+	if err := cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req)); err != nil {
+		done(err)
+		return
+	}
+	s.do("ShareGroupHeartbeat", req.GroupId, func(sh *shard) {
+		subscribes := req.SubscribedTopicNames != nil
+		err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, subscribes, ctx)
+		if err == nil {
+			err = withGroup(sh, req.GroupId, shareType, req.MemberEpoch == membership.JoinEpoch, func(g *sharegroup.Group) (err error) {
+				resp, err = g.Heartbeat(s.clientOf(ctx), req)
+				return err
+			})
+		}
+		if g, ok := groupAs[*sharegroup.Group](sh, req.GroupId); ok && subscribes && err == nil {
+			g.Finish(done)
+			return
+		}
+		sh.rt.Finish(err, done)
+	}, done)
 }
 
 // StreamsGroupHeartbeat handles API key 88, versions 0–1 (KIP-1071). v1 adds a 64-bit recovery

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
-	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/limits/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -14,8 +14,7 @@ import (
 
 // Host is the group coordinator's view of its broker. Any goroutine may call it.
 type Host interface {
-	membership.Cluster
-	share.Store
+	sharegroup.Host
 	// FeatureLevel is the finalized level of a feature.
 	FeatureLevel(name string) int16
 	// IsUserTopic reports whether a name is legal and not that of an internal topic.
@@ -24,8 +23,6 @@ type Host interface {
 	MayDescribe(ctx *rpc.Context, topic string) bool
 	// CreateTopics creates topics as the request's principal. It does not retain ctx.
 	CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error))
-	// EndOffset asks a partition's leader for its high watermark.
-	EndOffset(topic string, partition int32, done func(int64, error))
 	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
 	// __consumer_offsets is part of the request's transaction (KIP-890).
 	VerifyOffsetCommit(

@@ -42,6 +42,10 @@ func (h testHost) TopicsVersion() int64                          { return int64(
 func (h testHost) FeatureLevel(string) int16                     { return 1 }
 func (h testHost) MayDescribe(_ *rpc.Context, topic string) bool { return topic != "secret" }
 
+func (h testHost) IsCopy(uuid.UUID) bool { return false }
+
+func (h testHost) EndOffset(_ string, _ int32, done func(int64, error)) { done(0, nil) }
+
 func (h testHost) Setting(_ string, s membership.Setting) string {
 	value, _ := defaultSettings().Lookup(s.Broker)
 	return cmp.Or(h.w.settings[s.Broker], value)

@@ -143,7 +143,7 @@ func TestSharePartitionsInitializedDuringAssignment(t *testing.T) {
 	beat := func(topics ...string) (assigned int) {
 		w.svc.ShareGroupHeartbeat(&rpc.Context{}, &protocol.ShareGroupHeartbeatRequest{GroupId: "g", MemberId: "a", SubscribedTopicNames: topics},
 			func(r *protocol.ShareGroupHeartbeatResponse) { assigned = len(r.Assignment.TopicPartitions) })
-		w.clock.settle()
+		w.clock.advance(100 * time.Millisecond) // each partition's end offset is an event
 		return assigned
 	}
 	for jobs := range 2 { // the first job starts before the partitions have state

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 type (
@@ -29,11 +30,22 @@ var kind = membership.Kind{
 	MaxSize:            membership.Setting{Broker: "group.share.max.size"},
 }
 
+// Host is what a share group needs of its broker. Any goroutine may call it.
+type Host interface {
+	membership.Cluster
+	share.Store
+	// EndOffset asks a partition's leader for its high watermark.
+	EndOffset(topic string, partition int32, done func(int64, error))
+	// IsCopy reports whether a mirror or a restore has created a topic.
+	IsCopy(topic uuid.UUID) bool
+}
+
 // Group is a share group.
 type Group struct {
 	membership.Group[metadata]
 	inventory
-	store  share.Store
+	host   Host
+	ends   endLookups
 	topics membership.Counts // that the members subscribe to
 
 	busy bool // a change of state is on its way to the share coordinator
@@ -48,9 +60,10 @@ type Group struct {
 }
 
 // New makes an empty group that is not in the log yet.
-func New(id string, sh *coordinator.Shard, c membership.Cluster, store share.Store) *Group {
-	g := &Group{store: store, topics: membership.Counts{}}
-	g.Group = membership.NewGroup(id, &kind, g, sh, c)
+func New(id string, sh *coordinator.Shard, host Host) *Group {
+	g := &Group{host: host, topics: membership.Counts{}}
+	g.Group = membership.NewGroup(id, &kind, g, sh, host)
+	g.ends = g.newEndLookups()
 	return g
 }
 
@@ -84,6 +97,7 @@ func (g *Group) Heartbeat(client membership.Client, req *request) (*response, er
 	if err = g.UpdateTarget(g.assign); err == nil && (full || !g.Reconciled(m)) {
 		err = g.Reconcile(m, nil, membership.OfTopics(g.Cluster, m.Meta.SubscribedTopicNames))
 	}
+	g.lookUpEnds()
 	g.initializeSubscribed()
 	resp.MemberEpoch, resp.HeartbeatIntervalMs = m.Epoch, g.HeartbeatIntervalMs()
 	if full || !before.Assigned.Equal(m.Assigned) {
@@ -116,7 +130,8 @@ func (g *Group) update(old *member, client membership.Client, req *request) erro
 		g.TargetEpoch == g.Epoch && !g.allAssigned(topics) {
 		records = append(records, g.nextEpochRecord(topics))
 	}
-	err := g.Apply(records...)
+	concerned := membership.SortedNames(slices.Concat(topics, before.SubscribedTopicNames))
+	err := g.Apply(append(records, g.chooseStarts(concerned)...)...)
 	g.isEpochChecked = err == nil
 	return err
 }
@@ -160,7 +175,13 @@ func (g *Group) assign(members []*member) membership.Plan {
 
 // Remove implements membership.Protocol.
 func (g *Group) Remove(members ...*member) error {
-	return g.RemoveWith(members, g.nextEpochRecord(g.topicsWithout(members...)))
+	return g.RemoveWith(members, append(g.chooseStarts(g.topicsWithout()), g.nextEpochRecord(g.topicsWithout(members...)))...)
+}
+
+// Loaded starts the members' timers, and continues the work of the previous coordinator.
+func (g *Group) Loaded() {
+	g.Group.Loaded()
+	g.lookUpEnds()
 }
 
 // SubscribedTo reports whether a member reads the topic.

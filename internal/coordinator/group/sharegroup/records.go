@@ -82,6 +82,15 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 type inventory struct {
 	initializing, initialized assignment
 	deleting                  assignment // whole topics
+	// starts has the start offsets of initializing partitions. It is not modified once it is built.
+	starts map[membership.Unit]int64
+}
+
+// beginning returns the inventory in which the units are being initialized.
+func (v inventory) beginning(units assignment) inventory {
+	v.initializing = v.initializing.Union(units)
+	_, v.deleting = v.deleting.Split(ofSameTopics(units))
+	return v
 }
 
 func (g *Group) replayInventory(v *protocol.ShareGroupStatePartitionMetadataValue) {
@@ -92,6 +101,7 @@ func (g *Group) replayInventory(v *protocol.ShareGroupStatePartitionMetadataValu
 		return heldPartitions{TopicId: t.TopicId, Partitions: t.Partitions}
 	}
 	g.initializing = assignmentOf(coordinator.ListField(v.InitializingTopics, plain))
+	g.starts = decodeStarts(v.InitializingTopics)
 	g.initialized = assignmentOf(coordinator.ListField(v.InitializedTopics, plain))
 	for _, t := range v.DeletingTopics {
 		topic, _ := g.Cluster.TopicByID(t.TopicId)
@@ -99,8 +109,10 @@ func (g *Group) replayInventory(v *protocol.ShareGroupStatePartitionMetadataValu
 	}
 }
 
-// writeInventory leaves out topics that no longer exist: the share coordinator drops their state itself.
-func (g *Group) writeInventory(next inventory) error {
+func (g *Group) writeInventory(next inventory) error { return g.Apply(g.inventoryRecord(next)) }
+
+// inventoryRecord leaves out topics that no longer exist: the share coordinator drops their state itself.
+func (g *Group) inventoryRecord(next inventory) coordinator.Record {
 	named := func(a assignment) (topics []statePartitions) {
 		for t, partitions := range a.ByTopic(g.Cluster) {
 			topics = append(topics, statePartitions{TopicId: t.ID, TopicName: t.Name, Partitions: partitions})
@@ -108,10 +120,13 @@ func (g *Group) writeInventory(next inventory) error {
 		return topics
 	}
 	v := protocol.ShareGroupStatePartitionMetadataValue{InitializingTopics: named(next.initializing), InitializedTopics: named(next.initialized)}
+	for i, t := range v.InitializingTopics {
+		v.InitializingTopics[i].UnknownTags = encodeStarts(t, next.starts)
+	}
 	for t := range next.deleting.ByTopic(g.Cluster) {
 		v.DeletingTopics = append(v.DeletingTopics, protocol.ShareGroupStatePartitionMetadataValueTopicInfo{TopicId: t.ID, TopicName: t.Name})
 	}
-	return g.Apply(coordinator.NewRecord(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: g.ID}, &v))
+	return coordinator.NewRecord(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: g.ID}, &v)
 }
 
 // Profile implements membership.Protocol.

@@ -1,7 +1,9 @@
 package sharegroup
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -22,65 +24,84 @@ func ofSameTopics(a assignment) func(membership.Unit) bool {
 	return func(u membership.Unit) bool { return keys[u.Key] }
 }
 
-// initializeSubscribed creates the state of subscribed partitions that have none. After a failure
-// the next heartbeat tries again.
+// initializeSubscribed creates the state of the subscribed partitions whose start offsets are chosen. After a
+// failure the next heartbeat tries again.
 func (g *Group) initializeSubscribed() {
 	if g.settled || g.busy {
 		return
 	}
-	known, starts := ofSameTopics(g.initialized), make(map[membership.Unit]int64)
-	for _, name := range g.topicsWithout() {
-		topic, _ := g.Cluster.TopicByName(name)
-		for _, e := range topic.Units().Without(g.initialized) {
-			// A partition that was added to a topic in use is read from its beginning.
-			if starts[e.Unit] = share.NoOffset; known(e.Unit) {
-				starts[e.Unit] = 0
-			}
-		}
-	}
-	if g.settled = len(starts) == 0; g.settled {
+	chosen, open := g.unready()
+	g.settled = g.isEpochChecked && len(chosen)+len(open) == 0
+	if len(chosen) == 0 {
 		return
 	}
-	g.initialize(starts, func(err error) {
+	g.initialize(chosen, g.starts, g.createState, func(err error) {
 		if err != nil {
 			g.Shard.Logger().Warn("Could not initialize the state of a share group", "group", g.ID, "error", err)
 		}
 	})
 }
 
-func (g *Group) initialize(starts map[membership.Unit]int64, done func(error)) {
-	var units assignment
-	for u := range starts {
-		units = append(units, membership.Entry{Unit: u})
+// stateOp is what the share coordinator is to do for one partition. Any goroutine may call done.
+type stateOp func(key share.Key, state share.State, done func(error))
+
+func (g *Group) plainOp(op share.Op) stateOp {
+	return func(key share.Key, state share.State, done func(error)) {
+		g.host.RunStateOp(op, key, state, func(_ share.State, err error) { done(err) })
 	}
-	units = units.Sorted()
-	_, deleting := g.deleting.Split(ofSameTopics(units))
+}
+
+// createState stores a start offset with a write, as a partition's leader would. An offset in Initialize would
+// count as an administrator's: a late duplicate would reset the state, and a leader whose log has
+// become shorter would not rewind it.
+func (g *Group) createState(key share.Key, state share.State, done func(error)) {
+	g.plainOp(share.Initialize)(key, share.State{StateEpoch: state.StateEpoch, StartOffset: share.NoOffset}, func(err error) {
+		if err != nil || state.StartOffset == share.NoOffset {
+			done(err)
+			return
+		}
+		g.plainOp(share.Write)(key, state, func(err error) {
+			if errors.Is(err, kerr.FencedLeaderEpoch) { // a client has fetched without an assignment, so the leader has chosen
+				err = nil
+			}
+			done(err)
+		})
+	})
+}
+
+func (g *Group) initialize(units assignment, starts map[membership.Unit]int64, op stateOp, done func(error)) {
 	g.change(stateChange{
-		op: share.Initialize, units: units, starts: starts,
-		intent:  inventory{g.initializing.Union(units), g.initialized, deleting},
-		outcome: inventory{g.initializing.Without(units), g.initialized.Union(units), deleting},
+		op: op, units: units, starts: starts,
+		intent: g.beginning(units),
+		outcome: func(v inventory) inventory {
+			v.initializing, v.initialized = v.initializing.Without(units), v.initialized.Union(units)
+			return v
+		},
 	}, done)
 }
 
 // stateChange is an operation of the share coordinator, between two records of the inventory.
 type stateChange struct {
-	op              share.Op
-	units           assignment
-	starts          map[membership.Unit]int64
-	intent, outcome inventory
+	op      stateOp
+	units   assignment
+	starts  map[membership.Unit]int64
+	intent  inventory
+	outcome func(inventory) inventory // a subscription can change the inventory meanwhile
 }
 
 // change runs one stateChange at a time. Without an error, done runs on the shard's queue when the
 // outcome is written.
 func (g *Group) change(c stateChange, done func(error)) {
-	if err := g.writeInventory(c.intent); err != nil {
-		done(err)
-		return
+	if intent := g.inventoryRecord(c.intent); !bytes.Equal(intent.Value, g.inventoryRecord(g.inventory).Value) {
+		if err := g.Apply(intent); err != nil {
+			done(err)
+			return
+		}
 	}
 	g.busy = true
 	finish := func(err error) {
 		if g.busy = false; err == nil {
-			err = g.writeInventory(c.outcome)
+			err = g.writeInventory(c.outcome(g.inventory))
 		}
 		done(err)
 	}
@@ -96,7 +117,7 @@ func (g *Group) change(c stateChange, done func(error)) {
 		for i, e := range c.units {
 			key := share.Key{Group: g.ID, Topic: membership.TopicID(e.Key), Partition: e.Partition}
 			state := share.State{StateEpoch: epoch, StartOffset: c.starts[e.Unit]}
-			g.store.RunStateOp(c.op, key, state, func(_ share.State, err error) { all.Set(i, err) })
+			c.op(key, state, func(err error) { all.Set(i, err) })
 		}
 	})
 }
@@ -118,7 +139,11 @@ func (g *Group) AlterOffsets(starts map[membership.Unit]int64, done func(error))
 		done(err)
 		return
 	}
-	g.initialize(starts, g.refuseJoinsUntil(done))
+	var units assignment
+	for u := range starts {
+		units = append(units, membership.Entry{Unit: u})
+	}
+	g.initialize(units.Sorted(), starts, g.plainOp(share.Initialize), g.refuseJoinsUntil(done))
 }
 
 // refuseJoinsUntil keeps the group empty until an administrator's change calls the returned function. A member
@@ -148,10 +173,12 @@ func (g *Group) DeleteState(match func(membership.Topic) bool, done func(error))
 		done(err)
 		return
 	}
-	initializing, initialized := g.initializing.Without(units), g.initialized.Without(units)
 	g.change(stateChange{
-		op: share.Delete, units: units,
-		intent:  inventory{initializing, initialized, g.deleting.Union(units)},
-		outcome: inventory{initializing, initialized, g.deleting.Without(units)},
+		op: g.plainOp(share.Delete), units: units,
+		intent: inventory{g.initializing.Without(units), g.initialized.Without(units), g.deleting.Union(units), g.starts},
+		outcome: func(v inventory) inventory {
+			v.deleting = v.deleting.Without(units)
+			return v
+		},
 	}, g.refuseJoinsUntil(done))
 }

@@ -1,0 +1,201 @@
+package coordinator_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	. "github.com/ottla-io/ottla/internal/sim"
+	. "github.com/ottla-io/ottla/test/simtest"
+)
+
+// playNewGroup runs a story in a cluster that has a group coordinator, but no share group and no WorkloadTopic.
+func playNewGroup(t *testing.T, story func(shareRun)) {
+	t.Helper()
+	PlayTiered(t, 1, []string{"share.coordinator.state.topic.num.partitions=1"}, func(base *TierRun) {
+		r := shareRun{base}
+		r.Must(r.CreateTopic(group.OffsetsTopic, 1, 3))
+		r.Await("the coordinator runs", func() bool { return r.LeaderOf(group.OffsetsTopic) != nil })
+		story(r)
+	})
+}
+
+func (r shareRun) createJobsOn(replicas ...int32) {
+	_, err := r.Request(r.LeaderOf(group.OffsetsTopic), CreateOn(WorkloadTopic, replicas), 7)
+	r.Must(err)
+	r.Await("the topic has a leader", func() bool { return r.Leading() != nil })
+	r.TopicID = r.Log(r.Leading()).TopicID()
+}
+
+func (r shareRun) createJobs() { r.createJobsOn(1, 2, 3) }
+
+func (r shareRun) setGroupConfig(key, value string) {
+	resp, err := r.Request(r.Broker(1), &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+		ResourceType: groupConfig, ResourceName: ShareGroupID, Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: key, Value: &value}},
+	}}}, 1)
+	r.Must(err)
+	r.Must(kerr.FromCode(resp.(*protocol.IncrementalAlterConfigsResponse).Responses[0].ErrorCode))
+	r.RunFor(time.Second)
+}
+
+// subscriber is the part of a member that talks to the group coordinator.
+type subscriber struct {
+	shareRun
+	id         string
+	epoch      int32
+	isAssigned bool
+}
+
+func (r shareRun) subscribe(id string) *subscriber {
+	s := &subscriber{shareRun: r, id: id}
+	s.beat(WorkloadTopic)
+	return s
+}
+
+func (s *subscriber) beat(topics ...string) {
+	s.Await("a heartbeat succeeds", func() bool {
+		to := s.LeaderOf(group.OffsetsTopic)
+		if to == nil {
+			return false
+		}
+		resp, _ := s.Request(to, &protocol.ShareGroupHeartbeatRequest{GroupId: ShareGroupID, MemberId: s.id, MemberEpoch: s.epoch, SubscribedTopicNames: topics}, 1)
+		r, ok := resp.(*protocol.ShareGroupHeartbeatResponse)
+		if !ok || r.ErrorCode != kerr.None {
+			return false
+		}
+		s.epoch = r.MemberEpoch
+		s.isAssigned = r.Assignment != nil && len(r.Assignment.TopicPartitions) > 0
+		return true
+	})
+}
+
+func (s *subscriber) leave() {
+	s.epoch = -1
+	s.beat()
+}
+
+// fetcher waits for the assignment, as a client does.
+func (s *subscriber) fetcher() *shareClient {
+	s.Await("the member has the partition", func() bool {
+		s.beat(WorkloadTopic)
+		return s.isAssigned
+	})
+	return s.member(s.id)
+}
+
+func (r shareRun) groupState() string {
+	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.ShareGroupDescribeRequest{GroupIds: []string{ShareGroupID}}, 1)
+	r.Must(err)
+	return resp.(*protocol.ShareGroupDescribeResponse).Groups[0].GroupState
+}
+
+func (r shareRun) restartCoordinator() {
+	old := r.LeaderOf(group.OffsetsTopic)
+	r.Must(r.Shutdown(old))
+	r.Restart(old)
+	r.Await("all replicas are in sync", func() bool { return r.AllRunning() && r.AllInSync() })
+}
+
+func TestAShareGroupGetsTheFirstRecordsOfATopicThatIsYoungerThanItsSubscription(t *testing.T) {
+	for name, meanwhile := range map[string]func(*subscriber) *subscriber{
+		"nothing happens": func(s *subscriber) *subscriber { return s },
+		"the coordinator moves before it sees the topic": func(s *subscriber) *subscriber {
+			s.restartCoordinator()
+			return s
+		},
+		"the coordinator moves before the state exists": func(s *subscriber) *subscriber {
+			s.Must(s.CreateTopic(share.StateTopic, 1, 3, "max.message.bytes=1"))
+			s.beat()
+			s.restartCoordinator()
+			s.AlterResource(topicConfig, share.StateTopic, "max.message.bytes=1000000")
+			return s
+		},
+		"the member is replaced before its next heartbeat": func(s *subscriber) *subscriber {
+			s.leave()
+			s.restartCoordinator()
+			return s.subscribe("b")
+		},
+		"the member subscribes to another topic and back": func(s *subscriber) *subscriber {
+			s.beat("other")
+			return s
+		},
+		"the topic is created again": func(s *subscriber) *subscriber {
+			s.fetcher().acquires(0, 99, 1)
+			_, err := s.Request(s.Leading(), &protocol.DeleteTopicsRequest{TopicNames: []string{WorkloadTopic}, TimeoutMs: 3000}, 5)
+			s.Must(err)
+			s.Await("the topic is gone", func() bool { return s.Leading() == nil })
+			s.createJobs()
+			s.produce(100)
+			return s
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playNewGroup(t, func(r shareRun) {
+				s := r.subscribe("a")
+				r.createJobs()
+				r.produce(100)
+				meanwhile(s).fetcher().acquires(0, 99, 1)
+			})
+		})
+	}
+}
+
+func TestAShareGroupsOwnResetSettingAppliesToANewTopic(t *testing.T) {
+	playNewGroup(t, func(r shareRun) {
+		r.setGroupConfig("share.auto.offset.reset", "latest")
+		s := r.subscribe("a")
+		r.createJobs()
+		r.produce(100)
+		s.beat(WorkloadTopic)
+		r.produce(10)
+		s.fetcher().acquires(100, 109, 1)
+	})
+}
+
+func TestAStableShareGroupSkipsNothingThatIsWrittenLater(t *testing.T) {
+	for _, movesCoordinator := range []bool{false, true} {
+		playNewGroup(t, func(r shareRun) {
+			r.createJobs()
+			r.produce(100)
+			s := r.subscribe("a")
+			r.Expect(r.groupState() == "Stable", "after the join the group is %s", r.groupState())
+			r.produce(10)
+			if movesCoordinator {
+				r.restartCoordinator()
+			}
+			s.fetcher().acquires(100, 109, 1)
+		})
+	}
+}
+
+// The member joins although the partition has no leader. Its group is Stable once it knows the end offset.
+func TestAShareGroupIsNotStableWithoutAnEndOffset(t *testing.T) {
+	playNewGroup(t, func(r shareRun) {
+		leader := r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return m != r.LeaderOf(group.OffsetsTopic) })]
+		r.createJobsOn(leader.ID)
+		r.produce(100)
+		r.Must(r.Shutdown(leader))
+		s := r.subscribe("a")
+		r.RunFor(5 * time.Second)
+		r.Expect(r.groupState() == "Assigning", "without the end offset the group is %s", r.groupState())
+		r.Restart(leader)
+		r.Await("the group is Stable", func() bool { return r.groupState() == "Stable" })
+		r.produce(10)
+		s.fetcher().acquires(100, 109, 1)
+	})
+}
+
+// Unlike an administrator's offset, the end offset that the coordinator has found must follow a truncation.
+func TestAFoundEndOffsetIsNoAdministratorsOffset(t *testing.T) {
+	playNewGroup(t, func(r shareRun) {
+		r.createJobs()
+		r.produce(100)
+		r.subscribe("a").fetcher()
+		state := r.storedState()
+		r.Expect(state.StartOffset == 100 && !state.Untouched, "the stored state is %+v", state)
+	})
+}
