@@ -48,7 +48,9 @@ func playShared(t *testing.T, records int, story func(shareRun), settings ...str
 	})
 }
 
-func (r shareRun) produce(records int) {
+func (r shareRun) produce(records int) { r.produceTo(0, records) }
+
+func (r shareRun) produceTo(partition int32, records int) {
 	b := record.NewBuilder(0, record.None)
 	for range records {
 		b.Append(r.Client.Now().UnixMilli(), nil, []byte("v"))
@@ -56,7 +58,7 @@ func (r shareRun) produce(records int) {
 	batch, err := b.Build()
 	r.Must(err)
 	resp, err := r.Request(r.Leading(), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
-		Name: WorkloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}},
+		Name: WorkloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: partition, Records: batch}},
 	}}}, 9)
 	r.Must(err)
 	r.Must(kerr.FromCode(resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
@@ -310,6 +312,7 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 			r.RunUntil(time.Minute, func() bool { return r.stats().Failures[sharepartition.DeadLetterTopic] > 0 })
 			r.expectJustLogged("Cannot write dead letters")
 			a.drain(1, records)
+			r.Await("a letter has an outcome", func() bool { return r.stats().WrittenDeadLetters+r.stats().LostDeadLetters > 0 })
 			r.Expect(r.Now()-began < time.Duration(c.maxSeconds)*time.Second, "%s: the records have taken %v", c.name, r.Now()-began)
 			r.RunFor(5 * time.Second)
 			stats, written := r.stats(), OnlineReplica(r.LeaderOf(deadLetterTopic), deadLetterTopic).Log().HighWatermark()

@@ -38,7 +38,7 @@ func (p *partition) nextOffset() (offset int64, ok bool) {
 	if s, ok := p.find(delivery.acquirable); ok {
 		return s.first, true
 	}
-	return p.end, p.ready && p.end-p.start < p.number(maxRecordLocks)
+	return p.end, p.ready && p.inFlight() < p.number(maxRecordLocks)
 }
 
 // readableBytes estimates, up to limit, how much there is to deliver.
@@ -53,6 +53,7 @@ func (p *partition) readableBytes(limit int) int {
 func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, err error) {
 	defer p.save(nil)
 	p.skip(p.start, p.log.StartOffset())
+	p.joinFinished()
 	from, ok := p.nextOffset()
 	if !ok {
 		return nil, nil, nil
@@ -66,7 +67,8 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 	if err != nil || len(data) == 0 {
 		return nil, nil, err
 	}
-	a := acquisition{partition: p, demand: d, deadline: p.newLock(), limit: p.number(deliveryLimit), windowEnd: p.start + p.number(maxRecordLocks), aborted: aborted}
+	windowEnd := p.end + p.number(maxRecordLocks) - p.inFlight()
+	a := acquisition{partition: p, demand: d, deadline: p.newLock(), limit: p.number(deliveryLimit), windowEnd: windowEnd, aborted: aborted}
 	for records = data[:0]; len(data) > 0 && d.records > 0 && !a.stopped && from < max(p.end, a.windowEnd); {
 		var batch record.Batch
 		if batch, data, err = record.NextStored(data); err != nil {

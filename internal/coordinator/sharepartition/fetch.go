@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
-	"github.com/ottla-io/ottla/internal/duration"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/traffic"
 )
@@ -21,9 +21,11 @@ const shortFetchBytes = 32 << 10
 type fetch struct {
 	*exchange
 	demand
+	session    *session
 	minBytes   int
 	partitions []*partition
 	timer      env.Timer
+	hasRecords bool
 	finished   bool
 }
 
@@ -31,13 +33,11 @@ func (x *exchange) startFetch(s *session) {
 	req, l := x.req, x.lane
 	s.endFetch()
 	maxBytes := int(min(int64(req.MaxBytes), membership.Number(l.host, "", membership.Setting{Broker: "fetch.max.bytes"})))
-	f := &fetch{exchange: x, minBytes: min(int(req.MinBytes), maxBytes)}
+	f := &fetch{exchange: x, session: s, minBytes: min(int(req.MinBytes), maxBytes)}
 	f.demand = demand{s.member, int64(req.MaxRecords), max(maxBytes, 1), int64(req.BatchSize), req.ShareAcquireMode == recordLimitMode}
 	s.fetch = f
 	x.pending++
-	keys := s.sortedKeys()
-	for i := range keys {
-		key := keys[(i+int(s.epoch)-1)%len(keys)] // each partition gets its turn to be first
+	for _, key := range s.keysInTurn() {
 		if s.keys[key] {
 			x.result(key)
 		}
@@ -56,12 +56,26 @@ func (x *exchange) startFetch(s *session) {
 		f.finish()
 	}
 	if !f.finished {
-		f.timer = l.queue.After(duration.Millis(max(req.MaxWaitMs, 0)), "share fetch wait", func() {
+		f.timer = l.queue.After(f.chooseWait(), "share fetch wait", func() {
 			f.minBytes = 0
 			f.try()
 			f.finish()
 		})
 	}
+}
+
+// keysInTurn lists the partitions of a session from the one after the last that was served, so that partitions
+// with a backlog take turns. A new session starts anywhere, because its member may leave after one fetch.
+func (s *session) keysInTurn() []share.Key {
+	keys := s.sortedKeys()
+	first, isFound := slices.BinarySearchFunc(keys, s.served, share.Key.Compare)
+	switch {
+	case isFound:
+		first++
+	case len(keys) > 1 && s.served == share.Key{}:
+		first = s.lane.env.Rand().IntN(len(keys))
+	}
+	return slices.Concat(keys[first:], keys[:first])
 }
 
 // try acquires records, and finishes the fetch if it got some or a partition has failed.
@@ -86,6 +100,10 @@ func (f *fetch) try() {
 		if err != nil {
 			f.fail(p.key, err)
 		} else if len(ranges) > 0 {
+			if !f.hasRecords {
+				f.session.served = p.key
+			}
+			f.hasRecords = true
 			r := f.result(p.key)
 			r.Records, r.AcquiredRecords = records, ranges
 			p.log.CountRead(offsetsIn(ranges), int64(len(records)))
@@ -136,6 +154,9 @@ func (f *fetch) finish() {
 	for _, p := range f.partitions {
 		p.fetches = slices.DeleteFunc(p.fetches, func(other *fetch) bool { return other == f })
 		f.count(p)
+	}
+	if f.records > 0 { // else the request only acknowledges
+		f.session.noteResponse(f.lane.env.Monotonic(), f.hasRecords)
 	}
 	f.partDone()
 	f.exchange, f.partitions = nil, nil // the session keeps the fetch, and need not keep these

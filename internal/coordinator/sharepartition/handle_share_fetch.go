@@ -85,6 +85,10 @@ func (m *Manager) serve(x *exchange) {
 		x.refuse(coordinator.InvalidRequest("The request needs a group id, and a member id of at most 36 characters."))
 	case req.IsRenewAck && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMs != 0:
 		x.refuse(coordinator.InvalidRequest("A request that renews locks must not ask for records."))
+	case req.MaxRecords < 0:
+		x.refuse(coordinator.InvalidRequest("MaxRecords must not be negative."))
+	case req.ShareAcquireMode != 0 && req.ShareAcquireMode != recordLimitMode:
+		x.refuse(coordinator.InvalidRequest("ShareAcquireMode must be 0 for whole batches, or 1 for a limit on records."))
 	case !m.post(*req.GroupId, x.run):
 		x.refuse(kerr.ShareSessionNotFound)
 	}
@@ -116,7 +120,7 @@ func (x *exchange) named(yield func(share.Key, []ackBatch) bool) {
 func (x *exchange) session() (*session, error) {
 	switch {
 	case x.req.ShareSessionEpoch != openEpoch:
-		return x.lane.continueSession(*x.req.MemberId, x.req.ShareSessionEpoch)
+		return x.lane.continueSession(x.ctx, *x.req.MemberId, x.req.ShareSessionEpoch)
 	case x.ackOnly:
 		return nil, kerr.InvalidShareSessionEpoch
 	}

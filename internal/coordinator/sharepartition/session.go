@@ -30,6 +30,9 @@ type session struct {
 	keys    map[share.Key]bool
 	fetch   *fetch // the latest
 	charged int64  // to the budget
+	// served is the first partition of the last response with records; zero before that response.
+	served share.Key
+	rounds
 }
 
 func (s *session) sortedKeys() []share.Key {
@@ -43,11 +46,12 @@ func (s *session) endFetch() {
 	}
 }
 
-// continueSession checks the epoch of a request in an open session.
-func (l *lane) continueSession(member string, epoch int32) (*session, error) {
+// continueSession checks the epoch of a request in an open session. The session ends with the connection that has
+// opened it, so no other connection may use it.
+func (l *lane) continueSession(ctx *rpc.Context, member string, epoch int32) (*session, error) {
 	s := l.sessions[member]
 	switch {
-	case s == nil:
+	case s == nil || s.conn != ctx.ConnID:
 		return nil, kerr.ShareSessionNotFound
 	case epoch != closeEpoch && epoch != s.epoch:
 		return nil, kerr.InvalidShareSessionEpoch
