@@ -2,6 +2,7 @@ package txn
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"math"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
 // status is the state of a transactional id. The numbers are those of the log.
@@ -82,7 +84,7 @@ type transaction struct {
 	producer   Producer
 	previousID int64 // producer id before the last transition; -1: none
 	nextID     int64 // producer id after this transaction, if it exhausts the epoch; else -1
-	lastEpoch  int16 // epoch before the last bump, to recognize a retry; -1: none. Not in the log.
+	lastEpoch  int16 // epoch before the last bump, to recognize a retry; -1: none
 	timeoutMs  int32
 	status     status
 	partitions []Partition // sorted
@@ -111,6 +113,10 @@ func recordKey(id string) []byte {
 	return coordinator.EncodeKey(&protocol.TransactionLogKey{TransactionalId: id})
 }
 
+// lastEpochTag is the field LastProducerEpoch, which Kafka has from 4.5 on. With it the next coordinator
+// recognizes the retry of an InitProducerId, which is the only request that leaves the status empty.
+const lastEpochTag = 4
+
 // encode is the record value at a level of the feature transaction.version.
 func (t transaction) encode(level int16) []byte {
 	v := protocol.NewTransactionLogValue()
@@ -127,6 +133,9 @@ func (t transaction) encode(level int16) []byte {
 		return coordinator.EncodeValue(v, 0)
 	}
 	v.PreviousProducerId, v.NextProducerId, v.ClientTransactionVersion = t.previousID, t.nextID, t.version
+	if t.status == empty && t.lastEpoch >= 0 {
+		v.UnknownTags = []wire.Tag{{Number: lastEpochTag, Value: binary.BigEndian.AppendUint16(nil, uint16(t.lastEpoch))}}
+	}
 	return coordinator.EncodeValue(v, 1)
 }
 
@@ -139,6 +148,9 @@ func decodeTransaction(value []byte) (transaction, error) {
 		producer: Producer{v.ProducerId, v.ProducerEpoch}, previousID: v.PreviousProducerId, nextID: v.NextProducerId, lastEpoch: -1,
 		timeoutMs: v.TransactionTimeoutMs, status: status(v.TransactionStatus), version: v.ClientTransactionVersion,
 		startMs: v.TransactionStartTimestampMs, updateMs: v.TransactionLastUpdateTimestampMs,
+	}
+	if last := wire.TagValue(v.UnknownTags, lastEpochTag); len(last) == 2 {
+		t.lastEpoch = int16(binary.BigEndian.Uint16(last))
 	}
 	if t.status < empty || t.status > completeAbort {
 		return unused, fmt.Errorf("unknown transaction status %d", v.TransactionStatus)

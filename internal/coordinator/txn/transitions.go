@@ -124,6 +124,8 @@ func (t transaction) endV2(in input, p Producer, commit bool) (*transaction, err
 	afterBump := t.version >= version2 && p.ID == t.producer.ID && int(p.Epoch)+1 == int(t.producer.Epoch)
 	afterRotation := p.ID == t.previousID && p.Epoch == math.MaxInt16-1 && t.producer.Epoch == 0
 	switch err := t.checkWriter(p); {
+	case (afterBump || afterRotation) && commit && (t.status == prepareAbort || t.status == completeAbort):
+		return nil, kerr.ProducerFenced // the coordinator has aborted it, as after its timeout
 	case afterBump && t.status.ending(), (afterBump || afterRotation) && t.status.complete():
 		return nil, t.repeatedEnd(commit)
 	case afterRotation:
@@ -132,12 +134,11 @@ func (t transaction) endV2(in input, p Producer, commit bool) (*transaction, err
 		return nil, err
 	case t.status == ongoing:
 		return t.prepare(in, commit, version2)
-	case commit:
-		return nil, kerr.InvalidTxnState
 	}
-	// The client cannot know whether a partition was added, so it may abort an empty transaction.
+	// The client cannot know whether a partition was added, so it may end an empty transaction. A deposed
+	// coordinator also sees an empty one. It cannot commit this write, so the client finds the new coordinator.
 	t.startMs = in.nowMs
-	return t.prepare(in, false, version2)
+	return t.prepare(in, commit, version2)
 }
 
 // repeatedEnd is the response to an EndTxn that finds no ongoing transaction.

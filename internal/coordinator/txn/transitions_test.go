@@ -91,11 +91,14 @@ func TestTransitions(t *testing.T) {
 		{"v1 aborts what was committed", stateOf(prepareCommit, 5), endV1(7, 5, abort), wrongState},
 
 		{"v2 commits", stateOf(ongoing, 5), endV2(7, 5, commit), "PrepareCommit {7 6} previous=7 last=5 start=1 timeout=10 v2 [{t 0}] NONE"},
-		{"v2 commits nothing", stateOf(completeCommit, 5), endV2(7, 5, commit), wrongState},
+		{"v2 commits nothing", stateOf(completeCommit, 5), endV2(7, 5, commit), "PrepareCommit {7 6} previous=7 last=5 start=99 timeout=10 v2 [] NONE"},
 		{"v2 aborts nothing", stateOf(completeCommit, 5), endV2(7, 5, abort), "PrepareAbort {7 6} previous=7 last=5 start=99 timeout=10 v2 [] NONE"},
 		{"v2 retries", stateOf(completeCommit, 5), endV2(7, 4, commit), "NONE"},
 		{"v2 retries before the markers", stateOf(prepareCommit, 5), endV2(7, 4, commit), concurrent},
-		{"v2 commits what was aborted", stateOf(completeAbort, 5), endV2(7, 4, commit), wrongState},
+		{"v2 commits what was aborted", stateOf(completeAbort, 5), endV2(7, 4, commit), fenced},
+		{"v2 commits what is being aborted", stateOf(prepareAbort, 5), endV2(7, 4, commit), fenced},
+		{"v2 commits what was aborted across the change of id", stateOf(completeAbort, 0, rotatedFrom6), endV2(6, lastUsableEpoch, commit), fenced},
+		{"v2 aborts what was committed", stateOf(completeCommit, 5), endV2(7, 4, abort), wrongState},
 		{"v2 ends the previous transaction late", stateOf(ongoing, 5), endV2(7, 4, abort), fenced},
 		{"v2 zombie after its successor's start", stateOf(empty, 5), endV2(7, 4, abort), fenced},
 		{"v2 older zombie", stateOf(completeCommit, 5), endV2(7, 3, commit), fenced},
@@ -137,6 +140,17 @@ func TestStoredTransactions(t *testing.T) {
 		decoded, err := decodeTransaction(c.value)
 		if got := fmt.Sprintf("v%d %v %t", decoded.version, decoded.partitions, err != nil); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestTheNextCoordinatorRecognizesARetriedBumpOfTheEpoch(t *testing.T) {
+	in := input{level: version2, newID: 8}
+	for _, epoch := range []int16{5, lastUsableEpoch} {
+		bumped, _ := stateOf(completeAbort, epoch).initProducer(in, Producer{7, epoch}, 20)
+		loaded, _ := decodeTransaction(bumped.encode(version2))
+		if again, err := loaded.initProducer(in, Producer{7, epoch}, 20); err != nil || again.producer != bumped.producer {
+			t.Errorf("the retry from epoch %d gets %+v and %v, want %v", epoch, again, err, bumped.producer)
 		}
 	}
 }
