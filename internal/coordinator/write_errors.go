@@ -34,5 +34,5 @@ func withCause(forClient, cause error) error {
 	if !errors.Is(forClient, kerr.UnknownServerError) {
 		return forClient
 	}
-	return fmt.Errorf("%s: %w", cause.Error(), forClient)
+	return fmt.Errorf("%[2]w: %[1]w", forClient, cause) // kerr.Code finds forClient, the first argument
 }

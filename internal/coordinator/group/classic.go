@@ -122,6 +122,7 @@ type classicGroup struct {
 	// newMemberAdded is set when a member joins during the initial rebalance delay. The delay is
 	// then extended.
 	newMemberAdded bool
+	owesRebalance  bool               // see noLeaderYet
 	joinTimer      *coordinator.Timer // ends the wait for JoinGroup requests
 	syncTimer      *coordinator.Timer // ends the wait for SyncGroup requests
 }

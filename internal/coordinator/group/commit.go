@@ -1,6 +1,8 @@
 package group
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -74,11 +76,20 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 			}))
 		}
 	}
+	written := func(err error) { done(commitError(err)) }
 	if r.txn != nil {
-		s.rt.WriteInTransaction(*r.txn, records, done)
+		s.rt.WriteInTransaction(*r.txn, records, written)
 		return
 	}
-	s.rt.Write(records, done)
+	s.rt.Write(records, written)
+}
+
+// commitError tells a client if its commit does not fit into one batch of __consumer_offsets.
+func commitError(err error) error {
+	if errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge) {
+		return fmt.Errorf("%w: %s", kerr.InvalidCommitOffsetSize, err.Error())
+	}
+	return err
 }
 
 // validateCommit checks the sender's membership and generation. In a classic group, a member's

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -23,7 +25,7 @@ func (s *shard) maybeUpgrade(req *protocol.ConsumerGroupHeartbeatRequest) error 
 		return consumer.ClassicMember{
 			ID: m.id, InstanceID: m.instanceID, Client: membership.Client{ID: m.clientID, Host: m.clientHost},
 			Assignment:       m.assignment,
-			SessionTimeoutMs: m.sessionTimeoutMs, RebalanceTimeoutMs: m.rebalanceTimeoutMs, Protocols: classicProtocols(m.protocols),
+			SessionTimeoutMs: m.sessionTimeoutMs, RebalanceTimeoutMs: m.rebalanceTimeoutMs, Protocols: selectedFirst(m.protocols, old.protocol),
 		}
 	})
 	// The joining member adds to the group's size, unless it replaces a static member.
@@ -36,11 +38,26 @@ func (s *shard) maybeUpgrade(req *protocol.ConsumerGroupHeartbeatRequest) error 
 	})
 }
 
+// selectedFirst puts the group's protocol first, which is where a consumer group looks for a member's
+// subscription, and for the protocol that its SyncGroup has to name.
+func selectedFirst(offered []memberProtocol, selected *string) []consumer.ClassicProtocol {
+	protocols := classicProtocols(offered)
+	if i := slices.IndexFunc(protocols, func(p consumer.ClassicProtocol) bool { return p.Name == coordinator.StringOrEmpty(selected) }); i > 0 {
+		return slices.Concat(protocols[i:i+1], protocols[:i], protocols[i+1:])
+	}
+	return protocols
+}
+
 func classicProtocols(candidates []memberProtocol) []consumer.ClassicProtocol {
 	return coordinator.ListField(candidates, func(c memberProtocol) consumer.ClassicProtocol {
 		return consumer.ClassicProtocol{Name: c.name, Metadata: c.metadata}
 	})
 }
+
+// noLeaderYet is the leader in the record of a group that has not rebalanced since it became classic. Such a group
+// rebalances at the next heartbeat, also under a new coordinator. A departed member's partitions may have no
+// owner, and no client knows that it leads, so none would ask for a rebalance when a topic grows.
+const noLeaderYet = ""
 
 // downgrade implements consumer.Downgrader. It replaces a consumer group, whose remaining members
 // all use the classic protocol, with a classic group.
@@ -64,6 +81,7 @@ func (s *shard) downgrade(old *consumer.Group, members []consumer.ClassicMember,
 	selected := g.selectProtocol()
 	g.protocol = &selected
 	g.subscribedTopics = g.parseSubscriptions()
+	g.owesRebalance = true
 	if err := s.rt.Apply(append(old.Tombstones(), groupRecord(g, nil))); err != nil {
 		return err
 	}

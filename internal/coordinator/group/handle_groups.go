@@ -148,8 +148,8 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 	for _, m := range g.members {
 		dm := protocol.NewDescribeGroupsResponseDescribedGroupMember()
 		dm.MemberId, dm.GroupInstanceId, dm.ClientId, dm.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
-		dm.MemberAssignment = m.assignment
-		if g.state == stable {
+		if g.state == stable { // in a rebalance, the member may have given up its last assignment
+			dm.MemberAssignment = m.assignment
 			dm.MemberMetadata = m.metadata(coordinator.StringOrEmpty(g.protocol))
 		}
 		d.Members = append(d.Members, dm)

@@ -57,6 +57,7 @@ func (s *shard) join(r *joinRequest, respond joinCallback) {
 	case !s.hasCapacityFor(g, r.memberID):
 		g.remove(r.memberID)
 		respond(joinError("", kerr.GroupMaxSizeReached))
+		s.maybeCompleteJoin(g) // the others may have waited only for this member
 	case !g.acceptsProtocols(r.protocolType, r.protocols):
 		respond(joinError(r.memberID, kerr.InconsistentGroupProtocol))
 	case r.memberID == "":
@@ -297,8 +298,9 @@ func (s *shard) maybeCompleteJoin(g *classicGroup) {
 // pending SyncGroup.
 func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	if g.state == completingRebalance {
-		s.resetAssignment(g, kerr.RebalanceInProgress)
+		s.respondToSyncs(g, kerr.RebalanceInProgress)
 	}
+	g.owesRebalance = false
 	clear(g.yetToSync)
 	s.initRebalanceTimers(g)
 	g.syncTimer.Stop()

@@ -46,6 +46,9 @@ func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Rec
 	v := protocol.NewGroupMetadataValue()
 	v.ProtocolType, v.Protocol = coordinator.StringOrEmpty(g.protocolType), g.protocol
 	v.Generation, v.Leader = g.generation, g.leader
+	if g.owesRebalance {
+		v.Leader = new(noLeaderYet)
+	}
 	v.CurrentStateTimestamp = g.stateTimeMs
 	for _, m := range g.members {
 		d := protocol.NewGroupMetadataValueMemberMetadata()
@@ -158,6 +161,7 @@ func (s *shard) replayClassic(id string, value []byte) error {
 		g.add(s.memberFromRecord(g, v, &v.Members[i]), nil)
 	}
 	g.protocol, g.leader = v.Protocol, v.Leader
+	g.owesRebalance = v.Leader != nil && *v.Leader == noLeaderYet
 	if g.leader != nil && g.byID[*g.leader] == nil {
 		g.leader = nil
 		if len(g.members) > 0 {

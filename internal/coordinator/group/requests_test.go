@@ -284,8 +284,12 @@ func (s claim) beatEpoch() int32 {
 }
 
 func (s claim) consumerBeat() requesttest.Call {
+	epoch := s.beatEpoch()
+	if epoch == membership.JoinEpoch && s.IntN(3) == 0 { // often a rival of the static member
+		s.id, s.instance = requesttest.Pick(s.Rand, "a", "b", "c"), new("i")
+	}
 	return call(1, &protocol.ConsumerGroupHeartbeatRequest{
-		GroupId: "g", MemberId: s.id, InstanceId: s.instance, MemberEpoch: s.beatEpoch(), RebalanceTimeoutMs: 2000,
+		GroupId: "g", MemberId: s.id, InstanceId: s.instance, MemberEpoch: epoch, RebalanceTimeoutMs: 2000,
 		SubscribedTopicNames: strings.Split(s.topics(), "+"), SubscribedTopicRegex: requesttest.Pick(s.Rand, nil, nil, new("u.*"), new("(")),
 		TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{},
 	})

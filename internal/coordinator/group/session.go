@@ -34,6 +34,9 @@ func (s *shard) heartbeat(groupID, memberID string, instanceID *string, generati
 	if generation != g.generation {
 		return kerr.IllegalGeneration
 	}
+	if g.owesRebalance {
+		s.prepareRebalance(g, "the group has not rebalanced since it became a classic group")
+	}
 	switch g.state {
 	case empty:
 		return kerr.UnknownMemberId

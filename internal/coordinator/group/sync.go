@@ -118,7 +118,7 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 			if ctx, ok := r.requester.(*rpc.Context); ok && ctx != nil {
 				ctx.Explain(fmt.Errorf("the coordinator cannot store the group's assignment: %w", err))
 			}
-			s.resetAssignment(g, e)
+			s.respondToSyncs(g, e)
 			s.rebalanceOrCompleteJoin(g, "the assignment could not be stored: "+e.Name)
 			return
 		}
@@ -130,15 +130,6 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 	}
 	_, err := s.rt.Append([]coordinator.Record{groupRecord(g, assignments)})
 	s.rt.Finish(err, onStored)
-}
-
-// resetAssignment clears the assignments of an abandoned generation, and fails the pending
-// SyncGroups with e.
-func (s *shard) resetAssignment(g *classicGroup, e *kerr.Error) {
-	for _, m := range g.members {
-		m.assignment = nil
-	}
-	s.respondToSyncs(g, e)
 }
 
 // respondToSyncs answers all waiting SyncGroup requests, with the member's assignment or, if e is

@@ -67,11 +67,11 @@ func decodeEmbedded(b []byte, decode func(*wire.Decoder, int16) error) bool {
 	return !d.Failed() && version >= 0 && decode(d, min(version, newestEmbeddedVersion)) == nil
 }
 
+// appendByName leaves out partitions that do not exist, as after a topic was created again with fewer.
 func (g *Group) appendByName(a assignment, topic string, partitions []int32) assignment {
-	if t, ok := g.Cluster.TopicByName(topic); ok {
-		return a.Append(membership.Active, membership.TopicKey(t.ID), partitions)
-	}
-	return a
+	t, _ := g.Cluster.TopicByName(topic)
+	existing := slices.DeleteFunc(slices.Clone(partitions), func(p int32) bool { return p < 0 || p >= t.Partitions })
+	return a.Append(membership.Active, membership.TopicKey(t.ID), existing)
 }
 
 // readSubscription returns a classic member's metadata and what it owns; nil if it is malformed.
@@ -123,38 +123,6 @@ func (g *Group) encodeAssignment(m *member, a assignment) ([]byte, error) {
 	return v.Encode(binary.BigEndian.AppendUint16(nil, uint16(version)), version)
 }
 
-// Upgrade fills a new group with the members of a classic one, which keep their partitions. joining
-// is how many members the heartbeat that causes it will add.
-// Errors: GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED.
-func (g *Group) Upgrade(generation int32, members []ClassicMember, joining int) error {
-	refuse := func(code *kerr.Error, why string) error {
-		return coordinator.Errorf(code, "Classic group %s cannot become a consumer group: %s.", g.ID, why)
-	}
-	switch room := int(g.Number(kind.MaxSize)) - len(members); {
-	case !g.allows("upgrade"):
-		return refuse(kerr.GroupIdNotFound, "group.consumer.migration.policy forbids it")
-	case room < 0:
-		return refuse(kerr.GroupIdNotFound, "it exceeds group.consumer.max.size")
-	case room < joining:
-		return refuse(kerr.GroupMaxSizeReached, "it would exceed group.consumer.max.size")
-	}
-	var metas, targets, currents []coordinator.Record
-	next := g.draft()
-	for _, c := range members {
-		meta, _ := g.readSubscription(nil, c)
-		assigned, ok := g.readAssignment(c.Assignment)
-		if meta == nil || !ok {
-			return refuse(kerr.GroupIdNotFound, "member "+c.ID+" has a malformed subscription, or an assignor that uses user data")
-		}
-		next.count(meta, 1)
-		metas, targets = append(metas, g.MemberRecord(c.ID, meta)), append(targets, g.TargetRecord(c.ID, assigned))
-		currents = append(currents, g.CurrentRecord(c.ID, membership.Current{Epoch: generation, PreviousEpoch: generation, Assigned: assigned.Since(generation)}))
-	}
-	metas, targets = append(metas, g.epochRecord(generation, g.fullHashOf(next))), append(targets, g.TargetEpochRecord(generation, 0))
-	defer g.Loaded()
-	return g.Apply(slices.Concat(metas, targets, currents)...)
-}
-
 // mayDowngrade reports whether the group is to become classic once the given members have left.
 func (g *Group) mayDowngrade(leaving []*member) bool {
 	others := len(g.Members) - g.classic.members
@@ -176,7 +144,7 @@ func (g *Group) toClassic(leaving []*member, rebalance bool) error {
 		if slices.Contains(leaving, m) {
 			continue
 		}
-		assigned, err := g.encodeAssignment(m, g.Targets[m.ID])
+		assigned, err := g.encodeAssignment(m, m.Assigned) // not its target, which another member may still read
 		if err != nil {
 			return err
 		}
@@ -273,6 +241,9 @@ func (g *Group) HeartbeatClassic(h membership.Heartbeat) error {
 		return err
 	}
 	g.Heard(m)
+	if err := g.noticeTopics(m); err != nil {
+		return err
+	}
 	if err := g.UpdateTarget(g.assign); err != nil { // there may be no other member to trigger it
 		return err
 	}
@@ -282,6 +253,17 @@ func (g *Group) HeartbeatClassic(h membership.Heartbeat) error {
 	}
 	g.SetDeadline(m)
 	return kerr.RebalanceInProgress
+}
+
+// noticeTopics starts a new group epoch if the topics have changed. In a classic group the leader would notice
+// that, but a consumer group has none. Regular expressions are left to their members, whose rights they depend on.
+func (g *Group) noticeTopics(m *member) error {
+	if len(g.regexes) > 0 || !g.isRefreshDue(g.Cluster.TopicsVersion()) {
+		return nil
+	}
+	unchanged := m.Meta
+	_, err := g.subscribe(m, m.ID, &unchanged, membership.Client{})
+	return err
 }
 
 // LeaveClassic is LeaveGroup, with which administrators remove members of either protocol.

@@ -125,11 +125,15 @@ func ownedIn(req *request) *assignment {
 	return &a
 }
 
-// updated is a member's metadata after a heartbeat, in which null means unchanged.
+// updated is a member's metadata after a heartbeat, in which null means unchanged. In a join it means none,
+// so that a restarted static member does not keep the rack or the subscription of its predecessor.
 func updated(old *member, client membership.Client, req *request) *metadata {
 	var meta metadata
 	if old != nil {
 		meta = old.Meta
+	}
+	if req.MemberEpoch == membership.JoinEpoch {
+		meta = metadata{InstanceId: meta.InstanceId}
 	}
 	meta.ClientId, meta.ClientHost, meta.ClassicMemberMetadata = client.ID, client.Host, nil
 	meta.InstanceId, meta.RackId = cmp.Or(req.InstanceId, meta.InstanceId), cmp.Or(req.RackId, meta.RackId)

@@ -120,12 +120,16 @@ func contains(sorted []string, name string) bool {
 	return ok
 }
 
+func (g *Group) isRefreshDue(topicsVersion int64) bool {
+	return topicsVersion != g.topicsVersion || g.Shard.Env().Monotonic() >= g.refreshAt
+}
+
 // subscribe stores a member's metadata, and starts a new group epoch if that or the cluster's topics
 // changed what the assignor would see. old is nil for a new member.
 func (g *Group) subscribe(old *member, id string, meta *metadata, client membership.Client) (resubscribed bool, err error) {
 	records, changed := g.MemberUpdate(old, id, meta)
 	version, now := g.Cluster.TopicsVersion(), g.Shard.Env().Monotonic()
-	refresh := version != g.topicsVersion || now >= g.refreshAt
+	refresh := g.isRefreshDue(version)
 	if !changed && (!refresh || g.matching) {
 		return false, g.Apply(records...)
 	}

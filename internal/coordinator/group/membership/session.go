@@ -95,9 +95,10 @@ func (g *Group[M]) admitJoining(h Heartbeat) (*Member[M], error) {
 	switch {
 	case m == nil:
 		return byID, nil
+	case m == byID: // the member repeats its join, or rejoins after it was fenced
 	case m.Epoch != StaticLeaveEpoch && !h.Classic && m.SessionTimeoutMs == 0:
 		return nil, coordinator.Errorf(kerr.UnreleasedInstanceId, "Instance id %s is still in use by member %s.", m.InstanceID, m.ID)
-	case byID != nil && byID != m:
+	case byID != nil:
 		return nil, coordinator.Errorf(kerr.FencedInstanceId, "Member id %s belongs to another instance.", h.MemberID)
 	}
 	return m, nil

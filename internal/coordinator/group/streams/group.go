@@ -223,6 +223,6 @@ func (g *Group) describeMember(m *member) protocol.StreamsGroupDescribeResponseM
 		UserEndpoint: address,
 		ClientTags:   coordinator.ListField(m.Meta.ClientTags, func(t clientTag) describedPair { return describedPair{Key: t.Key, Value: t.Value} }),
 		TaskOffsets:  coordinator.ListField(g.progress[m.ID].offsets, offset), TaskEndOffsets: coordinator.ListField(g.progress[m.ID].endOffsets, offset),
-		Assignment: tasks(m.Assigned), TargetAssignment: tasks(g.Targets[m.ID]),
+		Assignment: tasks(m.Assigned.Union(m.Revoking)), TargetAssignment: tasks(g.Targets[m.ID]),
 	}
 }

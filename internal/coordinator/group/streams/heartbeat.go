@@ -106,8 +106,11 @@ func (g *Group) Heartbeat(client Client, req *request) (*response, error) {
 	return g.respond(&before, m, req, h.Owned, client.Version), err
 }
 
-// updated is a member's metadata after a heartbeat, in which null means unchanged.
+// updated is a member's metadata after a heartbeat, in which null means unchanged. In a join it means none.
 func updated(meta metadata, client Client, req *request) *metadata {
+	if req.MemberEpoch == membership.JoinEpoch {
+		meta.RackId, meta.ClientTags = nil, nil
+	}
 	meta.ClientId, meta.ClientHost, meta.ProcessId = client.ID, client.Host, *cmp.Or(req.ProcessId, &meta.ProcessId)
 	meta.InstanceId, meta.RackId = cmp.Or(req.InstanceId, meta.InstanceId), cmp.Or(req.RackId, meta.RackId)
 	if req.RebalanceTimeoutMs != -1 {
@@ -168,8 +171,12 @@ func samePlacement(a, b *metadata) bool {
 func (g *Group) layoutFor(req *request) (t *topology, l *layout, err error) {
 	if t, l = g.topology, g.layout; req.Topology != nil {
 		sent := topologyOf(req.Topology)
-		if t = cmp.Or(t, sent); sent.Epoch >= t.Epoch && !sameTopology(t, sent) {
+		t = cmp.Or(t, sent)
+		switch {
+		case sent.Epoch > t.Epoch:
 			return nil, nil, coordinator.InvalidRequest("The topology differs from that of the group, and cannot be updated.")
+		case sent.Epoch == t.Epoch && !sameTopology(t, sent):
+			return nil, nil, coordinator.Errorf(kerr.StreamsInvalidTopologyEpoch, "The topology differs from that of the group, which also has epoch %d.", t.Epoch)
 		}
 	}
 	if t == nil {

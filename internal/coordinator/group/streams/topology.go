@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -56,11 +57,27 @@ func sortedSubtopologies(t *topology) []subtopology {
 	return slices.SortedFunc(slices.Values(t.Subtopologies), func(a, b subtopology) int { return strings.Compare(a.SubtopologyId, b.SubtopologyId) })
 }
 
+// sameTopology ignores the order of the subtopologies, and the order in which joins name their inputs.
 func sameTopology(a, b *topology) bool {
 	encode := func(t *topology) []byte {
-		return coordinator.EncodeValue(&topology{Epoch: t.Epoch, Subtopologies: sortedSubtopologies(t)}, 0)
+		subtopologies := sortedSubtopologies(t)
+		for i, s := range subtopologies {
+			subtopologies[i].CopartitionGroups = sortedCopartitions(s.CopartitionGroups)
+		}
+		return coordinator.EncodeValue(&topology{Epoch: t.Epoch, Subtopologies: subtopologies}, 0)
 	}
 	return bytes.Equal(encode(a), encode(b))
+}
+
+func sortedCopartitions(groups []copartition) []copartition {
+	sorted := func(indexes []int16) []int16 { return slices.Sorted(slices.Values(indexes)) }
+	groups = coordinator.ListField(groups, func(c copartition) copartition {
+		return copartition{SourceTopics: sorted(c.SourceTopics), SourceTopicRegex: sorted(c.SourceTopicRegex), RepartitionSourceTopics: sorted(c.RepartitionSourceTopics)}
+	})
+	slices.SortFunc(groups, func(a, b copartition) int {
+		return cmp.Or(slices.Compare(a.SourceTopics, b.SourceTopics), slices.Compare(a.RepartitionSourceTopics, b.RepartitionSourceTopics))
+	})
+	return groups
 }
 
 func names(topics []internalTopic) []string {
@@ -86,6 +103,9 @@ func invalidTopology(problem, name string) error {
 
 // validateTopology makes the checks that do not depend on the cluster's topics.
 func validateTopology(t *topology, isUserTopic func(string) bool) error {
+	if t.Epoch < 0 {
+		return invalidTopology("The topology epoch is negative", strconv.Itoa(int(t.Epoch)))
+	}
 	for _, name := range requiredTopics(t) {
 		if !isUserTopic(name) {
 			return invalidTopology("A topic has an invalid name or is internal to Kafka", name)
