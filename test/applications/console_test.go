@@ -246,6 +246,9 @@ func TestConsoleConsumerCommitsOnlyIfAllowed(t *testing.T) {
 	if !strings.Contains(got, `{"key":{"type":1,"data":{"group":"app","topic":"t","partition":0}},"value":{"version":4,"data":{"offset":40,`) {
 		t.Errorf("the commit is not in: %s", got)
 	}
+	if strings.Contains(got, `}{"key":`) {
+		t.Errorf("two records share a line: %s", got)
+	}
 }
 
 func TestConsoleConsumerTrimsItsGroupID(t *testing.T) {

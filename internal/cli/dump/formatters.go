@@ -28,7 +28,7 @@ var Formatters = map[string]Formatter{
 
 var errNoPrefix = errors.New("the record is too short to be a coordinator's")
 
-// Print writes a record as JSON, or nothing if it has another type.
+// Print writes a record as a line of JSON, or nothing if it has another type.
 func (f Formatter) Print(w io.Writer, key, value []byte) error {
 	if key == nil {
 		return nil
@@ -53,7 +53,7 @@ func (f Formatter) Print(w io.Writer, key, value []byte) error {
 		}
 		valueJSON = fmt.Sprintf(`{"version":%d,"data":%s}`, version, data)
 	}
-	_, err = fmt.Fprintf(w, `{"key":{"type":%d,"data":%s},"value":%s}`, number, keyJSON, valueJSON)
+	_, err = fmt.Fprintf(w, `{"key":{"type":%d,"data":%s},"value":%s}`+"\n", number, keyJSON, valueJSON)
 	return err
 }
 

@@ -26,6 +26,7 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 		defer func() { t.Out = out }()
 	}
 	views, unlisted := t.views(ctx)
+	t.refuseStreamsGroups(ctx, views)
 	views = t.resettable(views)
 	if command.Given(t.cmd, "force") && command.Given(t.cmd, "execute") {
 		t.settleAll(ctx, views)
@@ -111,7 +112,10 @@ func (t *groupTool) planReset(ctx context.Context, views []groupView) (plan map[
 	plan = map[string]targets{}
 	for i, v := range views {
 		if command.Given(t.cmd, allTopics) {
-			partitions = t.scope(v)
+			partitions, err = t.resetScope(ctx, v)
+			if err != nil {
+				return nil, err
+			}
 		}
 		if v.err == nil {
 			plan[v.id], views[i].err = t.planGroup(v, partitions, number)
@@ -134,7 +138,7 @@ func (t *groupTool) planGroup(v groupView, partitions []storage.TopicPartition, 
 		switch {
 		case current.err != nil:
 			return nil, fmt.Errorf("partition %s: %w", tp, current.err)
-		case !hasOffset && t.kind == streamsKind:
+		case !hasOffset && t.kind == streamsKind && !v.reads(tp.Topic):
 			fmt.Fprintf(t.Out, "\nError: One or more topics are not part of the group '%s'.", v.id)
 			t.MarkIncomplete()
 			return nil, nil

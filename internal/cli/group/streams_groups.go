@@ -87,6 +87,16 @@ func (v groupView) topologyTopics() (sources, internal []string) {
 	return sources, slices.DeleteFunc(internal, func(name string) bool { return slices.Contains(sources, name) })
 }
 
+// reads reports whether a topic is a source topic or a repartition topic of a streams group.
+func (v groupView) reads(topic string) bool {
+	for _, s := range v.topology().Subtopologies {
+		if slices.Contains(s.SourceTopics, topic) || slices.Contains(topicNames(s.RepartitionSourceTopics), topic) {
+			return true
+		}
+	}
+	return false
+}
+
 func (v groupView) inputsOf(tasks []kmsg.TaskIDs, partitionCounts map[string]int) kadm.TopicsSet {
 	topics, inputs := map[string][]string{}, kadm.TopicsSet{}
 	for _, s := range v.topology().Subtopologies {
@@ -113,8 +123,8 @@ func describeStreamsGroups(ctx context.Context, t *groupTool) error {
 		if v.err != nil {
 			continue
 		}
-		if command.Given(t.cmd, "state") && len(v.members) == 0 {
-			printError(t.Streams, fmt.Sprintf("Streams group '%s' has no active members.", v.id))
+		if len(v.members) == 0 {
+			fmt.Fprintf(t.Err, "\nStreams group '%s' has no active members.\n", v.id)
 		}
 		switch c := v.coordinator; {
 		case command.Given(t.cmd, "state"):
@@ -123,11 +133,10 @@ func describeStreamsGroups(ctx context.Context, t *groupTool) error {
 			}, [][]string{{
 				v.id, fmt.Sprintf("%s (%d)", c.Address, c.ID), orDash(v.assignor), v.state, numberText(v.epoch), numberText(v.targetEpoch), numberText(len(v.members)),
 			}}))
-		case len(v.members) == 0:
-		case command.Given(t.cmd, "members"):
-			t.printStreamsMembers(v)
-		default:
+		case !command.Given(t.cmd, "members"):
 			t.printStreamsOffsets(v)
+		case len(v.members) > 0:
+			t.printStreamsMembers(v)
 		}
 	}
 	return errors.Join(err, partitionFailures(views))
@@ -181,9 +190,12 @@ func tasksText(prefix string, a kmsg.StreamsAssignment) string {
 func (t *groupTool) printStreamsOffsets(v groupView) {
 	var rows [][]string
 	for _, p := range v.partitions {
-		if p.owner != "" {
+		if p.owner != "" || v.reads(p.Topic) {
 			rows = append(rows, []string{v.id, p.Topic, numberText(p.Partition), numberText(p.offset), numberText(p.leaderEpoch), numberText(p.end), numberText(p.lag)})
 		}
+	}
+	if len(rows)+len(v.members) == 0 {
+		return
 	}
 	lag := column{0, "OFFSET-LAG"}
 	if command.Given(t.cmd, "verbose") {

@@ -198,7 +198,7 @@ func (t *topics) parse() (newTopic, error) {
 	configs := command.Texts(t.cmd, "config")
 	for _, c := range configs {
 		name, value, ok := strings.Cut(c, "=")
-		if !ok || strings.TrimSpace(value) == "" || strings.Contains(value, "=") {
+		if !ok || strings.Contains(value, "=") {
 			return topic, fmt.Errorf("--config for %s is malformed; write name=value", name)
 		}
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)

@@ -175,7 +175,7 @@ func compareFormatters(t *testing.T, kafka toolSet, bootstrap string) {
 		words := strings.Fields("console-consumer --from-beginning --timeout-ms 1000 --bootstrap-server " + bootstrap + " --topic " + topic +
 			" --formatter org.apache.kafka.tools.consumer." + formatter + "MessageFormatter")
 		// Kafka's tool runs second, because its group adds records.
-		got := strings.Split(ottlasTools(t, "", words).Out, `{"key":`)
+		got := strings.Split(strings.ReplaceAll(ottlasTools(t, "", words).Out, "}\n", "}"), `{"key":`) // Kafka 4.4.0 ends no line
 		want := strings.Split(kafka(t, "", words).Out, `{"key":`)
 		changing := regexp.MustCompile(`"group":"(console-consumer|\w+-static-member)`)
 		got = slices.Sorted(slices.Values(slices.DeleteFunc(got, changing.MatchString)))
