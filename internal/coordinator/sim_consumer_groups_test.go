@@ -15,9 +15,11 @@ import (
 )
 
 // TestConsumerGroupSeeds has members join, leave, crash and hang. No partition may have two owners,
-// a former owner may not commit, and after healing every partition must find an owner.
+// a former owner may not commit, and after healing every partition must find an owner. Further groups
+// have a second topic, and members that change their subscriptions and their protocol.
 func TestConsumerGroupSeeds(t *testing.T) {
-	RunSeeds(t, []string{group.OffsetsTopic}, func(r *WorkloadRun) func(*Actor) error {
+	RunSeeds(t, []string{group.OffsetsTopic, growingTopic}, func(r *WorkloadRun) func(*Actor) error {
+		spawnMixedGroups(r)
 		for _, id := range []string{"a", "b", "c"} {
 			g := &modelGroup{id: id, topics: []string{WorkloadTopic}}
 			for id == "c" && len(g.topics) <= membership.InlineWork/3 { // from three members on, a job assigns
@@ -31,7 +33,7 @@ func TestConsumerGroupSeeds(t *testing.T) {
 			}
 		}
 		return func(*Actor) error { return nil } // members return only when their group has converged
-	}, "partition handed over", "refused commit")
+	}, "partition handed over", "refused commit", "change of protocol")
 }
 
 // lease is how long after a heartbeat a member counts on its partitions. It is the session timeout
