@@ -21,3 +21,12 @@ jobs:
           go-version: 1.26.x
           check-latest: true
       - run: .ci/kafka newest
+
+  fixes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: .ci/kafka-fixes
