@@ -21,7 +21,8 @@ import (
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
 NONE < duration < config, env, protocol, record, cli/command, security/refresh, controller/operation;
-NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logging/logattr, condition, /schemas;
+NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logging/logattr, /schemas;
+uuid < condition;
 NONE < logging/plural < mirror/cutover, backup/archive, cli/command;
 logging/logattr, condition < env;
 NONE < structures/striped < structures/latency, limits/quota, limits/admission, storage/stall, replica/purgatory;
@@ -120,7 +121,8 @@ protocol < coordinator/group/recordtype;
 coordinator, config, coordinator/group/recordtype < coordinator/group/membership < coordinator/group/assignor < coordinator/group/consumer, coordinator/group/streams;
 coordinator/group/assignor, coordinator/share < coordinator/group/sharegroup;
 coordinator/group/consumer, coordinator/group/streams, coordinator/group/sharegroup < coordinator/group;
-coordinator/group/membership, coordinator/share < coordinator/sharepartition;
+record, uuid < coordinator/deadletter < broker/topics;
+coordinator/deadletter, coordinator/group/membership, coordinator/share, logging/plural < coordinator/sharepartition;
 
 # TLS and SASL
 NONE < security/jaas, security/principal, security/refresh;
@@ -200,6 +202,7 @@ cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, storage/layout, /schemas < cli/dump;
 cli/dump < cli/console;
+cli/committed, cli/console, coordinator/deadletter, logging/plural < cli/dropped < cli/group;
 observe/survey < cli/group < cli/health;
 cli/group, topicpolicy < cli/usage < cli/metadatalog;
 cli/quorum, cli/dump, cli/group, cli/health < cli/metadatalog;

@@ -351,6 +351,14 @@ groups:
           summary: "Clients of {{ $labels.instance }} wait for a topic that it cannot create."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatopiccreationfailing
 
+      - alert: OttlaDeadLettersWaiting
+        expr: ottla_conditions{kind="dead_letters_waiting"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the dead letters of a share group."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladeadletterswaiting
+
       - alert: OttlaConnectionLimit
         expr: ottla_conditions{kind="connection_limit"} > 0
         for: 2m

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/broker/routing"
 	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -104,9 +105,6 @@ func (b *Broker) newProduceCall() *produceCall {
 	return c
 }
 
-// adminClientID is the only client id that may write to internal topics.
-const adminClientID = "__admin_client"
-
 // validate returns the error that fails the whole request, or nil.
 func (c *produceCall) validate() error {
 	for i := range c.req.TopicData {
@@ -181,6 +179,10 @@ func (c *produceCall) authorize(topic string) error {
 	switch {
 	case topic == "" && c.ctx.APIVersion >= 13:
 		return kerr.UnknownTopicId
+	case topic == deadletter.Topic: // only brokers write it, and they may have no right to any topic
+		if !c.ctx.MayCluster(acl.ClusterAction) {
+			return kerr.TopicAuthorizationFailed
+		}
 	case !c.ctx.Authorize(acl.Write, acl.ResourceTopic, topic):
 		return kerr.TopicAuthorizationFailed
 	}
@@ -200,7 +202,7 @@ func (c *produceCall) checkedPartition(topic string, p *protocol.ProduceRequestP
 		return nil, kerr.FromCode(kerr.Code(recordsErr)) // drops the message, as in Kafka
 	case c.req.Acks < replica.AcksAll || c.req.Acks > replica.AcksLeader:
 		return nil, kerr.InvalidRequiredAcks
-	case topics.IsInternal(topic) && c.ctx.ClientID != adminClientID:
+	case topics.IsInternal(topic) && c.ctx.ClientID != topics.AdminClientID:
 		return nil, kerr.InvalidTopicException
 	case err == nil:
 		err = partition.CheckWritable() // before a transaction enlists the partition

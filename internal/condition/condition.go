@@ -12,6 +12,7 @@ import (
 type Subject struct {
 	Topic     string `json:",omitempty"`
 	Partition int32  `json:",omitempty"` // valid only with Topic
+	Group     string `json:",omitempty"` // a share group that reads the partition
 	Directory string `json:",omitempty"` // the path of a log directory
 	// Node is the id of another node, in decimal. A controller sets it in conditions about a broker.
 	Node string `json:",omitempty"`
@@ -98,7 +99,7 @@ func (s *Set) All() []Condition {
 	s.mu.Unlock()
 	slices.SortFunc(all, func(a, b Condition) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Directory, b.Directory),
-			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Group, b.Group))
 	})
 	return all
 }

@@ -8,14 +8,29 @@ var statePolicies = map[string]string{
 	"__remote_log_metadata": "delete",
 }
 
+// deadLetters is the internal topic of the share groups' dead letters. Clients decide how fast it grows, so it is no
+// cluster state, which may use a disk's reserve.
+const deadLetters = "__share_dead_letters"
+
+// deadLetterRetentionMs is 30 days. There is no limit in bytes, with which one group could evict the letters of the others.
+const deadLetterRetentionMs = "2592000000"
+
+// HasStateDefaults reports whether StateDefault applies to a topic.
+func HasStateDefaults(topic string) bool { return HoldsClusterState(topic) || topic == deadLetters }
+
 // HoldsClusterState reports whether the cluster keeps its own state in a topic.
 func HoldsClusterState(topic string) bool { return statePolicies[topic] != "" }
 
 // StateDefault returns the default of a setting that could delete the cluster's own state. It takes the place of the
 // node's settings, which are meant for the users' topics. ok is false for all other topics and settings.
 func StateDefault(topic, key string) (value string, ok bool) {
-	if !HoldsClusterState(topic) {
+	switch {
+	case !HasStateDefaults(topic):
 		return "", false
+	case topic == deadLetters && key == "cleanup.policy":
+		return "delete", true
+	case topic == deadLetters && key == "retention.ms":
+		return deadLetterRetentionMs, true
 	}
 	switch key {
 	case "cleanup.policy":

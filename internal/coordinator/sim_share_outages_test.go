@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
@@ -264,7 +265,7 @@ func (c *shareClient) drain(from, to int64) {
 	var acks []shareAck
 	for next, deadline := from, c.Now()+10*time.Minute; next < to || len(acks) > 0; {
 		p := c.poll(int32(min(to-next, 500)), acks...)
-		c.Expect(p.AcknowledgeErrorCode == kerr.None && c.Now() < deadline, "at offset %d: %s", next, kerr.Name(p.AcknowledgeErrorCode))
+		c.Expect(p.AcknowledgeErrorCode == kerr.None && c.Now() < deadline, "at offset %d: %s %s", next, kerr.Name(p.AcknowledgeErrorCode), c.complaint())
 		acks = nil
 		for _, got := range p.AcquiredRecords {
 			for next = got.FirstOffset; next <= got.LastOffset; next++ {
@@ -275,23 +276,24 @@ func (c *shareClient) drain(from, to int64) {
 }
 
 func TestShareDeadLetterTopicOutage(t *testing.T) {
-	const records, rejected = 5000, 50
+	const records, rejected = 5000, 50 // more than the window takes
 	for _, c := range []struct {
 		name       string
 		hung       bool
 		lasts      time.Duration
 		maxSeconds int
-		lost       int64
 	}{
-		{"refusing", false, math.MaxInt64, 70, rejected},
-		{"hung", true, math.MaxInt64, 100, rejected},
-		{"refusing and back", false, 20 * time.Second, 40, 0},
-		{"slow", true, 10 * time.Second, 20, 0},
+		{"refusing", false, math.MaxInt64, 70},
+		{"hung", true, math.MaxInt64, 100},
+		{"refusing and back", false, 20 * time.Second, 40},
+		{"slow", true, 10 * time.Second, 20},
 	} {
 		playShared(t, records, func(r shareRun) {
 			r.Must(r.CreateTopic(deadLetterTopic, 1, 3, "errors.deadletterqueue.group.enable=true", "min.insync.replicas=3"))
-			r.AlterResource(groupConfig, ShareGroupID, "errors.deadletterqueue.topic.name="+deadLetterTopic)
+			r.AlterResource(groupConfig, ShareGroupID, namesOwnTopic, "share.partition.max.record.locks=100")
 			r.AlterResource(topicConfig, share.StateTopic, "min.insync.replicas=1")
+			_, err := r.Request(r.Leading(), CreateOn(deadletter.Topic, []int32{r.Leading().ID}), 7) // where the outage does not reach it
+			r.Must(err)
 			down := r.bystander(deadLetterTopic)
 			if c.hung {
 				r.Cut(down.Name, r.LeaderOf(deadLetterTopic).Name)
@@ -314,11 +316,13 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 			a.drain(1, records)
 			r.Await("a letter has an outcome", func() bool { return r.stats().WrittenDeadLetters+r.stats().LostDeadLetters > 0 })
 			r.Expect(r.Now()-began < time.Duration(c.maxSeconds)*time.Second, "%s: the records have taken %v", c.name, r.Now()-began)
-			r.RunFor(5 * time.Second)
-			stats, written := r.stats(), OnlineReplica(r.LeaderOf(deadLetterTopic), deadLetterTopic).Log().HighWatermark()
-			r.Expect(stats.WrittenDeadLetters == rejected-c.lost, "%d dead letters count as written", stats.WrittenDeadLetters)
-			r.Expect(stats.LostDeadLetters == c.lost && written >= rejected-c.lost && stats.Failures[sharepartition.DeadLetterTopic] > 0,
-				"%s: %d dead letters are written; %+v", c.name, written, stats)
+			r.Expect(c.lasts < math.MaxInt64 || len(r.lettersIn(deadletter.Topic)) > 0, "%s: no letter has gone to the internal topic", c.name)
+			r.HealAll()
+			r.AlterResource(topicConfig, deadLetterTopic, "min.insync.replicas=2")
+			r.Await(c.name+": all letters are written", func() bool { return r.stats().WrittenDeadLetters == rejected })
+			letters := slices.Concat(r.lettersIn(deadLetterTopic), r.lettersIn(deadletter.Topic))
+			slices.Sort(letters)
+			r.Expect(len(slices.Compact(letters)) == rejected && r.stats().LostDeadLetters == 0, "%s: the letters are about %v; %+v", c.name, letters, r.stats())
 		})
 	}
 }

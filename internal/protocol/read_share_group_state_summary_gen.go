@@ -13,6 +13,9 @@ import (
 type ReadShareGroupStateSummaryRequest struct {
 	GroupId string
 	Topics  []ReadShareGroupStateSummaryRequestReadStateSummaryData
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewReadShareGroupStateSummaryRequest returns a message with the defaults of its schema.
@@ -59,21 +62,22 @@ func (m *ReadShareGroupStateSummaryRequest) encode(e *wire.Encoder, version int1
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *ReadShareGroupStateSummaryRequest) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	m.GroupId = d.String(true)
 	if n := d.ArrayLen(18, true); n > 0 {
-		a := make([]ReadShareGroupStateSummaryRequestReadStateSummaryData, 0, d.Cap(n, 40))
+		a := make([]ReadShareGroupStateSummaryRequestReadStateSummaryData, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, ReadShareGroupStateSummaryRequestReadStateSummaryData{})
 			a[i].decode(d, version)
 		}
 		m.Topics = a
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // ReadShareGroupStateSummaryRequestReadStateSummaryData is a part of ReadShareGroupStateSummaryRequest.
@@ -151,6 +155,9 @@ func (m *ReadShareGroupStateSummaryRequestPartitionData) decode(d *wire.Decoder,
 // API key 87, versions 0-1, flexible.
 type ReadShareGroupStateSummaryResponse struct {
 	Results []ReadShareGroupStateSummaryResponseReadStateSummaryResult
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewReadShareGroupStateSummaryResponse returns a message with the defaults of its schema.
@@ -196,20 +203,21 @@ func (m *ReadShareGroupStateSummaryResponse) encode(e *wire.Encoder, version int
 	for i := range m.Results {
 		m.Results[i].encode(e, version)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *ReadShareGroupStateSummaryResponse) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	if n := d.ArrayLen(18, true); n > 0 {
-		a := make([]ReadShareGroupStateSummaryResponseReadStateSummaryResult, 0, d.Cap(n, 40))
+		a := make([]ReadShareGroupStateSummaryResponseReadStateSummaryResult, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, ReadShareGroupStateSummaryResponseReadStateSummaryResult{})
 			a[i].decode(d, version)
 		}
 		m.Results = a
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // ReadShareGroupStateSummaryResponseReadStateSummaryResult is a part of ReadShareGroupStateSummaryResponse.

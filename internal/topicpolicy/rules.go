@@ -17,8 +17,8 @@ var partitionSettings = map[string]string{
 	remoteLogMetadata:     "rlmm.config.remote.log.metadata.topic.num.partitions",
 }
 
-// IsOwnTopic reports whether the cluster keeps its own state in a topic.
-func IsOwnTopic(name string) bool { return partitionSettings[name] != "" }
+// IsOwnTopic reports whether the cluster keeps its own state, or the dead letters of share groups, in a topic.
+func IsOwnTopic(name string) bool { return config.HasStateDefaults(name) }
 
 const orExempt = ", or add the topic to " + config.ExemptTopicsKey
 
@@ -68,7 +68,7 @@ func (p *Policy) CheckGrowth(t Topic) error {
 // isExempt reports whether the rules leave a topic alone. A user's topic can start with __ too, so
 // the cluster's own topics are listed.
 func (p *Policy) isExempt(topic string) bool {
-	return partitionSettings[topic] != "" || matches(p.exempt, topic)
+	return IsOwnTopic(topic) || matches(p.exempt, topic)
 }
 
 func (p *Policy) checkSize(t Topic, moreReplicas string) error {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -243,6 +244,7 @@ func deadLetterStory(s *transcript, topic uuid.UUID) {
 		})
 		var r record.Record
 		for it := s.read("dlq.t", 0, offset).Iter(nil); it.Next(&r); {
+			r.Headers = slices.DeleteFunc(r.Headers, func(h record.Header) bool { return string(h.Key) == deadletter.TopicIDKey }) // which Kafka lacks
 			s.note("dead letter", fmt.Sprintf("%s %s %s", r.Key, r.Value, r.Headers))
 		}
 	}

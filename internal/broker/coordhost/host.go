@@ -72,9 +72,10 @@ type Host struct {
 	shareCoordinator *share.Service
 	sharePartitions  *sharepartition.Manager
 
-	topicsVersion atomic.Int64 // see TopicsVersion
-	peers         peers
-	producerIDs   producerIDs
+	topicsVersion   atomic.Int64 // see TopicsVersion
+	peers           peers
+	creationFailure atomic.Pointer[creationFailure] // of the last dead-letter topic that was asked for
+	producerIDs     producerIDs
 }
 
 // Bind connects the Host to a broker, and creates the transaction coordinator, the share
@@ -94,6 +95,8 @@ func (h *Host) Bind(d Deps) {
 	h.shareCoordinator = share.NewService(h.env, shareConfig, h, Logs(h.replicas))
 	h.sharePartitions = sharepartition.NewManager(h.env, h)
 	h.sharePartitions.Budget = d.ShareSessionBudget
+	h.sharePartitions.Conditions = d.Conditions
+	h.shareCoordinator.Leader = h.sharePartitions
 }
 
 // Transactions returns the transaction coordinator.

@@ -8,7 +8,9 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/broker/routing"
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -37,14 +39,18 @@ type peerKey struct {
 type lane int8
 
 const (
-	mainLane  lane = iota
-	abortLane      // abort markers, whose fsyncs must not delay the responses to commit markers
+	mainLane    lane = iota
+	abortLane        // abort markers, whose fsyncs must not delay the responses to commit markers
+	lettersLane      // the internal topic of dead letters, which must not wait for a group's own topic that hangs
 )
 
 // laneOf returns the lane of a request. A coordinator never mixes commit and abort markers.
 func laneOf(req protocol.Request) lane {
 	if r, ok := req.(*protocol.WriteTxnMarkersRequest); ok && len(r.Markers) > 0 && !r.Markers[0].TransactionResult {
 		return abortLane
+	}
+	if r, ok := req.(*protocol.ProduceRequest); ok && r.TopicData[0].Name == deadletter.Topic {
+		return lettersLane
 	}
 	return mainLane
 }
@@ -65,9 +71,13 @@ func (h *Host) peer(key peerKey) *rpc.Client {
 }
 
 func (h *Host) describePeer(key peerKey) rpc.Peer {
+	clientID := fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name)
+	if key.lane == lettersLane {
+		clientID = topics.AdminClientID
+	}
 	return rpc.Peer{
 		Name:     fmt.Sprint("broker ", key.broker),
-		ClientID: fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name),
+		ClientID: clientID,
 		Address:  func() string { return h.peerAddress(key.broker) },
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -136,11 +137,34 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 		setTopicConfig("retention.ms", "-1")
 		setTopicConfig("unclean.leader.election.enable", "false")
 		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("share.coordinator.state.topic.min.isr"), 10))
+	case deadletter.Topic:
+		replicas, minISR := c.likeShareState(intConfig("share.coordinator.state.topic.replication.factor"))
+		t.NumPartitions = 1
+		t.ReplicationFactor = replicas
+		for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
+			value, _ := config.StateDefault(name, key) // which a Kafka broker does not know
+			setTopicConfig(key, value)
+		}
+		setTopicConfig("compression.type", "producer")
+		setTopicConfig("flush.messages", "1") // or a power cut could keep the state archived, and lose the letter
+		setTopicConfig("unclean.leader.election.enable", "false")
+		setTopicConfig("min.insync.replicas", cmp.Or(minISR, strconv.FormatInt(min(intConfig("share.coordinator.state.topic.min.isr"), int64(replicas)), 10)))
 	default:
 		t.NumPartitions = int32(c.ownDefault("num.partitions"))
 		t.ReplicationFactor = int16(c.ownDefault("default.replication.factor"))
 	}
 	return t
+}
+
+// likeShareState returns the replication factor that __share_group_state has, or else the configured one, and that topic's own
+// min.insync.replicas, or "".
+func (c *AutoCreator) likeShareState(configured int64) (replicas int16, minISR string) {
+	img := c.image()
+	p := img.Topics.Partition(share.StateTopic, 0)
+	if p == nil {
+		return int16(configured), ""
+	}
+	return int16(len(p.Replicas) - len(p.RemovingReplicas)), img.Configs.Get(image.ResourceTopic, share.StateTopic)["min.insync.replicas"]
 }
 
 // ownDefault returns a setting that this broker was given. Otherwise it returns -1, with which

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -61,7 +62,7 @@ func replicationFactorSetting(topic string) string {
 		return "offsets.topic.replication.factor"
 	case txn.StateTopic:
 		return "transaction.state.log.replication.factor"
-	case share.StateTopic:
+	case share.StateTopic, deadletter.Topic:
 		return "share.coordinator.state.topic.replication.factor"
 	}
 	return "default.replication.factor"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -13,9 +14,12 @@ import (
 // maxNameLength leaves room for the partition number in the name of a partition's directory.
 const maxNameLength = 249
 
-// IsInternal reports whether a topic stores a coordinator's state.
+// AdminClientID is the only client id that may write to internal topics.
+const AdminClientID = "__admin_client"
+
+// IsInternal reports whether a topic stores a coordinator's state, or the dead letters of share groups.
 func IsInternal(name string) bool {
-	return name == group.OffsetsTopic || name == txn.StateTopic || name == share.StateTopic
+	return name == group.OffsetsTopic || name == txn.StateTopic || name == share.StateTopic || name == deadletter.Topic
 }
 
 // IsLegalName reports whether a topic may have this name.

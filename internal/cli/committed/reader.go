@@ -1,11 +1,12 @@
 // Package committed reads one replica of a partition as a read_committed consumer does.
 //
-// Used by the commands that compare logs: compare-replicas and mirror verify.
+// Used by the commands that compare logs: compare-replicas and mirror verify, and by share-groups --dropped.
 //
 // Never chooses a broker, and never skips records that are still on their way from a remote tier.
 package committed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ const (
 type Reader struct {
 	// Name is the subject of errors, such as "broker 2".
 	Name string
+	// Task names what needs the records, in an error about rights. The default is "the comparison".
+	Task string
 	// Ask sends a request to the replica's broker.
 	Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
 	// Timeout bounds the wait for a high watermark, and for records of a remote tier or a busy disk.
@@ -73,7 +76,7 @@ func (r *Reader) Check(code int16) error {
 	case 0:
 		return nil
 	case kerr.TopicAuthorizationFailed.Code:
-		return fmt.Errorf("%s denies access: the comparison needs Read on topic %s", r.Name, r.Topic)
+		return fmt.Errorf("%s denies access: %s needs Read on topic %s", r.Name, cmp.Or(r.Task, "the comparison"), r.Topic)
 	}
 	return CodeError{r.Name, kerr.TypedErrorForCode(code)}
 }
@@ -263,3 +266,11 @@ func (r *Reader) Take() { r.buffered = r.buffered[1:] }
 
 // MoveTo sets the position.
 func (r *Reader) MoveTo(offset int64) { r.next, r.buffered = offset, nil }
+
+// SkipTo moves the position forward, and keeps the fetched records from there on.
+func (r *Reader) SkipTo(offset int64) {
+	for len(r.buffered) > 0 && r.buffered[0].Offset < offset {
+		r.Take()
+	}
+	r.next = max(r.next, offset)
+}

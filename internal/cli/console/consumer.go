@@ -278,7 +278,7 @@ func startOffset(cmd *cobra.Command, settings *admin.Settings) (kgo.Offset, erro
 // recordPrinter is the formatter that --formatter and its properties choose.
 func recordPrinter(s *command.Streams, cmd *cobra.Command) (func(io.Writer, *kgo.Record) error, error) {
 	if command.Given(cmd, "json") {
-		return new(jsonWriter).write, command.RefuseTogether(cmd, "json",
+		return new(JSONWriter).Write, command.RefuseTogether(cmd, "json",
 			"formatter", "formatter-config", "formatter-property", "property", "key-deserializer", "value-deserializer")
 	}
 	props, err := readProperties(cmd, []string{"formatter-config"}, []string{"property", "formatter-property"})

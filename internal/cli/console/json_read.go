@@ -28,7 +28,7 @@ var (
 	errNoValue  = errors.New(`"value" is missing; write "value":null if there is none, as in a tombstone`)
 )
 
-// jsonReader reads the lines of jsonWriter. It refuses whatever it would have to guess at or leave out.
+// jsonReader reads the lines of JSONWriter. It refuses whatever it would have to guess at or leave out.
 type jsonReader struct {
 	// checkAge refuses a timestamp that the topic would not keep.
 	checkAge func(time.Time) error

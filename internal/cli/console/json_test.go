@@ -44,14 +44,14 @@ func checkRoundTrip(t *testing.T, filter func(lines string) string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var records []*kgo.Record
 	var out bytes.Buffer
-	var writer jsonWriter
+	var writer JSONWriter
 	for i := range 5000 {
 		r := &kgo.Record{Topic: "t", Partition: random.Int32(), Offset: int64(i), Key: awkwardBytes(random), Value: awkwardBytes(random)}
 		r.Timestamp = time.UnixMilli([]int64{noTimestamp, 0, maxTimestamp, random.Int64N(maxTimestamp)}[i%4])
 		for range random.IntN(3) {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(awkwardBytes(random)), Value: awkwardBytes(random)})
 		}
-		if err := writer.write(&out, r); err != nil {
+		if err := writer.Write(&out, r); err != nil {
 			t.Fatal(err)
 		}
 		records = append(records, r)

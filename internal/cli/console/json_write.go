@@ -10,18 +10,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// jsonWriter prints each record as one line of JSON, which jsonReader reads.
-type jsonWriter struct{ line []byte }
+// JSONWriter prints each record as one line of JSON, which jsonReader reads.
+type JSONWriter struct {
+	// OmitsTimestamp makes console-producer give each record the current time.
+	OmitsTimestamp bool
 
-func (j *jsonWriter) write(w io.Writer, r *kgo.Record) error {
+	line []byte
+}
+
+// Write prints one record.
+func (j *JSONWriter) Write(w io.Writer, r *kgo.Record) error {
 	b := append(j.line[:0], `{"topic":`...)
 	b = appendText(b, r.Topic)
 	b = append(b, `,"partition":`...)
 	b = strconv.AppendInt(b, int64(r.Partition), 10)
 	b = append(b, `,"offset":`...)
 	b = strconv.AppendInt(b, r.Offset, 10)
-	b = append(b, `,"timestamp":`...)
-	b = appendTimestamp(b, r.Timestamp)
+	if !j.OmitsTimestamp {
+		b = append(b, `,"timestamp":`...)
+		b = appendTimestamp(b, r.Timestamp)
+	}
 	b = append(b, `,"key":`...)
 	b = appendBytes(b, r.Key)
 	b = append(b, `,"value":`...)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/dropped"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -23,10 +25,35 @@ func NewShareGroups(s *command.Streams) *cobra.Command {
 		{"delete", "delete groups without members", deleteTyped},
 		{"reset-offsets", "reset the start offsets of groups without members", resetOffsets},
 		{"delete-offsets", "delete a group's state for topics", deleteShareOffsets},
+		{"dropped", "print the jobs that a group has given up, as lines for console-producer --json", printDropped},
 	})
+	cmd.Flags().String("position-file", "", "with --dropped: print only the jobs that are new since the last run with this `file`")
+	command.DeclareFlags(cmd, command.Prints, "dropped")
 	cmd.Example = `  ottla share-groups --describe --group workers
-  ottla share-groups --reset-offsets --group workers --topic jobs --to-earliest --execute`
+  ottla share-groups --reset-offsets --group workers --topic jobs --to-earliest --execute
+  ottla share-groups --dropped --group workers --topic jobs > dropped.jsonl`
 	return cmd
+}
+
+func printDropped(ctx context.Context, t *groupTool) error {
+	return dropped.Print(ctx, t.Client, dropped.Selection{
+		Group: command.Texts(t.cmd, "group")[0], Topics: command.Texts(t.cmd, "topic"), PositionFile: command.Text(t.cmd, "position-file"),
+	})
+}
+
+// checkDroppedFlags refuses the flags that --dropped would ignore.
+func checkDroppedFlags(cmd *cobra.Command) error {
+	groups := command.Texts(cmd, "group")
+	switch {
+	case len(groups) != 1 || groups[0] == "":
+		return command.Usage("--dropped needs one --group")
+	case slices.ContainsFunc(command.Texts(cmd, "topic"), func(name string) bool { return name == "" || strings.Contains(name, ":") }):
+		return command.Usage("with --dropped, --topic takes the name of a topic, without partitions")
+	case command.Given(cmd, "position-file") && command.Text(cmd, "position-file") == "":
+		return command.Usage("--position-file needs the name of a file")
+	}
+	others := []string{"all-groups", "all-topics", "offsets", "members", "state", "verbose", "dry-run", "execute", "export"}
+	return command.RefuseTogether(cmd, "dropped", slices.Concat(others, resetTargets)...)
 }
 
 func shareViews(ctx context.Context, n admin.Node, ids []string, out groupViews) error {

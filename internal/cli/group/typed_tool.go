@@ -27,15 +27,19 @@ const (
 
 // newTypedTool makes what share-groups and streams-groups have in common.
 func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra.Command {
+	var names []string
+	for _, a := range actions {
+		names = append(names, "--"+a.name)
+	}
 	cmd := &cobra.Command{
-		Use:         kind + "-groups (--list | --describe | --delete | --reset-offsets | --delete-offsets) [flags]",
+		Use:         kind + "-groups (" + strings.Join(names, " | ") + ") [flags]",
 		Short:       "List, describe and delete " + kind + " groups; reset or delete their offsets",
 		Annotations: command.ReadAs(command.JoptSimple),
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		chosen := slices.DeleteFunc(slices.Clone(actions), func(a groupAction) bool { return !command.Given(cmd, a.name) })
 		if len(chosen) != 1 {
-			return command.Usage("choose one action: --list, --describe, --reset-offsets, --delete-offsets or --delete")
+			return command.Usagef("choose one action: %s or %s", strings.Join(names[:len(names)-1], ", "), names[len(names)-1])
 		}
 		t := &groupTool{cmd: cmd, kind: kind}
 		if err := cmp.Or(admin.RequireBootstrap(s, cmd), t.checkTypedFlags(chosen[0].name)); err != nil {
@@ -94,6 +98,10 @@ func (t *groupTool) checkTypedFlags(action string) error {
 	count := func(flags ...string) int { return len(command.GivenOf(t.cmd, flags...)) }
 	topic, allTopics := topicFlags(t.kind)
 	switch resets := action == "reset-offsets"; {
+	case action == "dropped":
+		return checkDroppedFlags(t.cmd)
+	case count("position-file") > 0:
+		return command.Usage("--position-file needs --dropped")
 	case action != "list" && count("group", "all-groups") != 1:
 		return command.Usagef("--%s needs --group or --all-groups", action)
 	case count("members", "offsets", "state", "topology") > 1:

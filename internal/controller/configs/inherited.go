@@ -125,7 +125,7 @@ func (m *Manager) earlierValue(broker int32, key string) *string {
 
 // dependsOnDefault reports whether the default of one of inheritedKeys decides which records a topic keeps.
 func dependsOnDefault(topic, key string, dynamic dynamicSettings) bool {
-	if config.HoldsClusterState(topic) {
+	if config.HasStateDefaults(topic) {
 		return false
 	}
 	res := Resource{Topic, topic}

@@ -306,6 +306,9 @@ func (m *Manager) validateGroup(res Resource, proposed map[string]string) error 
 		return invalid(res,
 			"errors.deadletterqueue.topic.name starts with __, which is reserved for internal topics; choose another name")
 	}
+	if name := set["errors.deadletterqueue.topic.name"]; name != "" && topicname.Validate(name) != nil {
+		return invalid(res, "errors.deadletterqueue.topic.name %.300q cannot name a topic; use at most 249 of a-z, A-Z, 0-9, period, underscore and hyphen", name)
+	}
 	return nil
 }
 

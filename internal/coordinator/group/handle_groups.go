@@ -195,8 +195,7 @@ func (s *shard) deleteGroup(id string, done func(error)) {
 		s.writeGroupTombstones(id, done)
 		return
 	}
-	allTopics := func(Topic) bool { return true }
-	g.DeleteState(allTopics, func(err error) {
+	g.DeleteAllState(s.host, func(err error) {
 		if err != nil {
 			done(err)
 			return

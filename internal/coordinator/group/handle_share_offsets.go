@@ -117,8 +117,8 @@ func (s *Service) changeShareGroup(
 
 // AlterShareGroupOffsets handles API key 91, version 0. It creates the group if it does not exist.
 //
-// Errors for the whole request: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND and
-// NON_EMPTY_GROUP. Error by partition: UNKNOWN_TOPIC_OR_PARTITION.
+// Errors for the whole request: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP and
+// OPERATION_NOT_ATTEMPTED. Error by partition: UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Service) AlterShareGroupOffsets(
 	ctx *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse),
 ) {
@@ -137,7 +137,7 @@ func (s *Service) AlterShareGroupOffsets(
 		}
 		resp.Responses = append(resp.Responses, result)
 	}
-	alter := func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(startOffsets, done) }
+	alter := func(g *sharegroup.Group, done func(error)) { g.ResetOffsets(s.host, startOffsets, done) }
 	s.changeShareGroup(ctx, req.GroupId, createIfMissing, alter, func(err error) {
 		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		if err != nil {
@@ -171,7 +171,7 @@ func (s *Service) DeleteShareGroupOffsets(
 			}
 			resp.Responses = append(resp.Responses, r)
 		}
-		g.DeleteState(func(t Topic) bool { return toDelete[t.ID] }, done)
+		g.DeleteOffsets(s.host, func(t Topic) bool { return toDelete[t.ID] }, done)
 	}, func(err error) {
 		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 // Host is the group coordinator's view of its broker. Any goroutine may call it.
 type Host interface {
 	sharegroup.Host
+	sharegroup.LetterWriter
 	// FeatureLevel is the finalized level of a feature.
 	FeatureLevel(name string) int16
 	// IsUserTopic reports whether a name is legal and not that of an internal topic.

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
 	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -30,6 +31,8 @@ var defaultSettings = sync.OnceValue(func() *config.Node {
 	}
 	return n
 })
+
+func (testHost) AwaitDeadLetters(_ share.Key, done func(error)) { done(nil) }
 
 func (h testHost) TopicByName(name string) (Topic, bool) {
 	h.w.topicLookups.Add(1)

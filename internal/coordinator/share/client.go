@@ -89,10 +89,16 @@ func newRequest(op Op, key Key, in State) (req protocol.Request, version int16) 
 		t := []protocol.DeleteShareGroupStateRequestDeleteStateData{{TopicId: key.Topic, Partitions: p}}
 		return &protocol.DeleteShareGroupStateRequest{GroupId: key.Group, Topics: t}, 0
 	default:
-		p := []protocol.ReadShareGroupStateSummaryRequestPartitionData{{Partition: key.Partition}}
-		t := []protocol.ReadShareGroupStateSummaryRequestReadStateSummaryData{{TopicId: key.Topic, Partitions: p}}
-		return &protocol.ReadShareGroupStateSummaryRequest{GroupId: key.Group, Topics: t}, 1
+		return summaryRequest(key, wire.Tag{Number: waitingTag}), summaryVersion
 	}
+}
+
+const summaryVersion = 1
+
+func summaryRequest(key Key, tag wire.Tag) *protocol.ReadShareGroupStateSummaryRequest {
+	p := []protocol.ReadShareGroupStateSummaryRequestPartitionData{{Partition: key.Partition}}
+	t := []protocol.ReadShareGroupStateSummaryRequestReadStateSummaryData{{TopicId: key.Topic, Partitions: p}}
+	return &protocol.ReadShareGroupStateSummaryRequest{GroupId: key.Group, Topics: t, UnknownTags: []wire.Tag{tag}}
 }
 
 // readResponse reads the one result of a response; without one the coordinator counts as unavailable.
@@ -120,7 +126,7 @@ func readResponse(resp protocol.Response) (out State, errorCode int16) {
 	case *protocol.ReadShareGroupStateSummaryResponse:
 		if len(r.Results) == 1 && len(r.Results[0].Partitions) == 1 {
 			p := r.Results[0].Partitions[0]
-			return State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil, false}, p.ErrorCode
+			return State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil, false, waitingIn(r.UnknownTags)}, p.ErrorCode
 		}
 	}
 	return out, kerr.CoordinatorNotAvailable.Code

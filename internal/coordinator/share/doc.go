@@ -1,6 +1,6 @@
 // Package share is the share coordinator (KIP-932). For each share group and partition it stores, in
 // __share_group_state, the start offset and the delivery state of the records after it. It also
-// holds the client with which brokers reach that state (client.go).
+// holds the client with which brokers reach that state (client.go), and has leaders write the dead letters that wait in it (letters.go).
 //
 // Called by server (one handler per API), by the image publisher, by the group coordinator and by
 // partition leaders, from any goroutine.

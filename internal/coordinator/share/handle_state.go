@@ -5,6 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -85,7 +86,7 @@ func (s *Service) WriteShareGroupState(_ *rpc.Context, req *protocol.WriteShareG
 	)
 	coordinator.Each(ofGroup(req.GroupId, req.Topics), func(t protocol.WriteShareGroupStateRequestWriteStateData, done func(topic)) {
 		coordinator.Each(t.Partitions, func(p protocol.WriteShareGroupStateRequestPartitionData, done func(result)) {
-			in := State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, fromWire(p.StateBatches), false}
+			in := State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, fromWire(p.StateBatches), false, 0}
 			s.serve(Write, Key{req.GroupId, t.TopicId, p.Partition}, in, func(_ State, err error) {
 				r := result{Partition: p.Partition}
 				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)
@@ -118,9 +119,16 @@ func (s *Service) ReadShareGroupStateSummary(_ *rpc.Context, req *protocol.ReadS
 		topic  = protocol.ReadShareGroupStateSummaryResponseReadStateSummaryResult
 		result = protocol.ReadShareGroupStateSummaryResponsePartitionResult
 	)
+	if wire.HasTag(req.UnknownTags, resumeTag) {
+		s.serveResume(req, respond)
+		return
+	}
+	asksWaiting := wire.HasTag(req.UnknownTags, waitingTag)
+	var waiting atomic.Int64
 	coordinator.Each(ofGroup(req.GroupId, req.Topics), func(t protocol.ReadShareGroupStateSummaryRequestReadStateSummaryData, done func(topic)) {
 		coordinator.Each(t.Partitions, func(p protocol.ReadShareGroupStateSummaryRequestPartitionData, done func(result)) {
 			s.serve(Summarize, Key{req.GroupId, t.TopicId, p.Partition}, State{}, func(out State, err error) {
+				waiting.Add(out.WaitingLetters)
 				r := result{
 					Partition: p.Partition, StateEpoch: out.StateEpoch, LeaderEpoch: out.LeaderEpoch,
 					StartOffset: out.StartOffset, DeliveryCompleteCount: completedOrUnknown(out, err),
@@ -129,5 +137,11 @@ func (s *Service) ReadShareGroupStateSummary(_ *rpc.Context, req *protocol.ReadS
 				done(r)
 			})
 		}, func(r []result) { done(topic{TopicId: t.TopicId, Partitions: r}) })
-	}, func(t []topic) { respond(&protocol.ReadShareGroupStateSummaryResponse{Results: t}) })
+	}, func(t []topic) {
+		resp := &protocol.ReadShareGroupStateSummaryResponse{Results: t}
+		if asksWaiting {
+			resp.UnknownTags = waitingTags(waiting.Load())
+		}
+		respond(resp)
+	})
 }

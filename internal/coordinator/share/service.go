@@ -45,6 +45,8 @@ func NewConfig(n *config.Node) Config {
 type Cluster interface {
 	// Leader is the broker that leads a partition, or -1; exists is false if there is no such partition.
 	Leader(topic string, partition int32) (broker int32, exists bool)
+	// LeaderByID is the broker that leads a partition, or -1.
+	LeaderByID(topic uuid.UUID, partition int32) int32
 	// PartitionCount is 0 for a topic that does not exist.
 	PartitionCount(topic string) int32
 	HasPartition(topic uuid.UUID, partition int32) bool
@@ -57,6 +59,9 @@ type Cluster interface {
 
 // Service is the share coordinator of one node. Any goroutine may call it.
 type Service struct {
+	// Leader may be nil, and is set before the first election.
+	Leader Leader
+
 	env     env.Env
 	cfg     Config
 	cluster Cluster
@@ -98,6 +103,7 @@ func (s *Service) serve(op Op, key Key, in State, done func(State, error)) {
 			return
 		}
 		out, records := sh.run(op, key, in)
+		sh.watchLetters(key, in.Batches)
 		sh.rt.Write(records, func(err error) {
 			if err != nil {
 				out = State{}

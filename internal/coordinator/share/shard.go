@@ -36,12 +36,13 @@ type shard struct {
 	pruned  int64 // records below were deleted
 	keepAll bool  // the log has records of an unknown type, which pruning would delete
 
-	pruneTimer, snapshotTimer *coordinator.Timer
+	pruneTimer, snapshotTimer, lettersTimer *coordinator.Timer
 }
 
 func (s *Service) newShard(rt *coordinator.Shard) *shard {
 	sh := &shard{svc: s, rt: rt, entries: make(map[Key]*entry)}
 	sh.pruneTimer, sh.snapshotTimer = rt.NewTimer("prune share state", sh.prune), rt.NewTimer("snapshot cold share state", sh.snapshotCold)
+	sh.lettersTimer = rt.NewTimer("resume dead letters", sh.resumeLetters)
 	return sh
 }
 
@@ -111,6 +112,7 @@ func (s *shard) ReplayEndTxn(int64, int16, bool) error { return nil }
 func (s *shard) Loaded() {
 	s.pruneTimer.Reset(s.svc.cfg.PruneInterval)
 	s.snapshotTimer.Reset(s.svc.cfg.SnapshotInterval)
+	s.resumeLetters()
 }
 
 // Unloaded implements coordinator.State. No request waits in the shard.
@@ -141,9 +143,11 @@ func (s *shard) check(op Op, key Key, in State) error {
 func (s *shard) run(op Op, key Key, in State) (out State, records []coordinator.Record) {
 	e := s.entries[key]
 	if out = (State{StartOffset: NoOffset, Completed: -1}); e != nil {
-		out = State{e.StateEpoch, e.LeaderEpoch, e.StartOffset, e.DeliveryCompleteCount, e.StateBatches, e.untouched}
+		out = State{e.StateEpoch, e.LeaderEpoch, e.StartOffset, e.DeliveryCompleteCount, e.StateBatches, e.untouched, 0}
 	}
 	switch {
+	case op == Summarize:
+		out.WaitingLetters = s.svc.waitingLetters(key.Group, out.Batches)
 	case op == Initialize && in.StartOffset == NoOffset && e != nil && e.StateEpoch == in.StateEpoch && e.inUse:
 		// A late duplicate. With share.auto.offset.reset=latest, a reset would skip records.
 	case op == Initialize:

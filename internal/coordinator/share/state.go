@@ -57,6 +57,8 @@ type State struct {
 	// Untouched is set if the state is known to be as it was initialized, for example by an administrator.
 	// Only Read reports it, and only from an Ottla coordinator.
 	Untouched bool
+	// WaitingLetters counts the records that wait for their dead letters. Only Summarize reports it, and only from an Ottla coordinator.
+	WaitingLetters int64
 }
 
 // Op is an operation on the state of a share-partition.

@@ -10,6 +10,8 @@
 // share-partition keeps its locks and retries. When the coordinator fences it, it is dropped and read
 // again, which releases its locks as a leader change does.
 //
+// Never archives a record at the delivery limit before a topic has acknowledged its dead letter (forwarder.go).
+//
 // A share-partition stores its start offset before the first delivery.
 //
 // After an unclean election, the stored state can reach beyond the log's end. Loading then rewinds it

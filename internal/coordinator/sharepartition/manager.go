@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -68,6 +69,8 @@ type AbortedTxn struct{ ProducerID, FirstOffset int64 }
 type Manager struct {
 	// Budget bounds the sessions. It may be nil, and is set before the first request.
 	Budget *budget.Budget
+	// Conditions may be nil, and is set before the first request.
+	Conditions *condition.Set
 
 	env          env.Env
 	host         Host

@@ -30,7 +30,7 @@ type outages struct {
 // Stats is a snapshot for metrics.
 type Stats struct {
 	Failures map[Dependency]int64
-	// LostDeadLetters counts the records that were archived without their dead letter.
+	// LostDeadLetters counts the letters that still waited when their group was deleted.
 	LostDeadLetters int64
 	// WrittenDeadLetters counts the dead letters that their topic has acknowledged.
 	WrittenDeadLetters int64
@@ -65,11 +65,21 @@ func (p *partition) reportOutage(d Dependency, err error) {
 	if !p.lane.outages.count(d, p.lane.env.Monotonic()) {
 		return
 	}
-	topic, _ := p.lane.host.TopicByID(p.key.Topic)
-	log := p.lane.env.Logger().With("group", p.key.Group, "topic", topic.Name, "partition", p.key.Partition, "error", err)
+	log := p.logger().With("error", err)
 	if d == StateTopic {
 		log.Warn("Cannot reach a share group's state; acknowledgements fail until __share_group_state has a leader and enough in-sync replicas")
 	} else {
-		log.Warn("Cannot write dead letters; check the topic's leader, in-sync replicas and settings", "deadLetterTopic", p.setting(deadLetterTopic))
+		log.Warn("Cannot write dead letters; check the topic's leader, in-sync replicas and settings")
+	}
+}
+
+// letterLogInterval limits how often a share-partition logs that it gives up records.
+const letterLogInterval = time.Minute
+
+func (p *partition) countLetters(records, firstOffset int64, topic string) {
+	p.lane.outages.written.Add(records)
+	if now := p.lane.env.Monotonic(); records > 0 && now >= p.nextLetterLog {
+		p.nextLetterLog = now + letterLogInterval
+		p.logger().Warn("A share group has given up records; ottla share-groups --dropped prints them", "firstOffset", firstOffset, "deadLetterTopic", topic)
 	}
 }

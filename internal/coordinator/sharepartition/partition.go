@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -34,15 +35,16 @@ type partition struct {
 
 	// leaderEpoch is the epoch in which the state was read. Writes go on carrying it in later epochs, so
 	// that the coordinator fences them if another broker has read the state in between.
-	leaderEpoch int32
-	stateEpoch  int32
-	ready       bool  // the state is read, and a start offset is stored
-	verifying   int   // checks that acquisitions wait for
-	err         error // why it was dropped
-	storedStart int64
-	writing     bool
-	confirm     []func(error) // wait for the next write
-	forwarder   forwarder
+	leaderEpoch   int32
+	stateEpoch    int32
+	ready         bool  // the state is read, and a start offset is stored
+	verifying     int   // checks that acquisitions wait for
+	err           error // why it was dropped
+	storedStart   int64
+	writing       bool
+	confirm       []func(error) // wait for the next write
+	forwarder     forwarder
+	nextLetterLog time.Duration
 
 	fetches     []*fetch // wait for records
 	recordBytes int      // average size of the records read last
@@ -55,6 +57,15 @@ type partition struct {
 func (p *partition) setting(s membership.Setting) string { return p.lane.host.Setting(p.key.Group, s) }
 func (p *partition) number(s membership.Setting) int64 {
 	return membership.Number(p.lane.host, p.key.Group, s)
+}
+
+func (p *partition) topicName() string {
+	topic, _ := p.lane.host.TopicByID(p.key.Topic)
+	return topic.Name
+}
+
+func (p *partition) logger() *slog.Logger {
+	return p.lane.env.Logger().With("group", p.key.Group, "topic", p.topicName(), "partition", p.key.Partition)
 }
 
 // watch makes log the partition's log, and has its new records wake the fetches.
@@ -118,6 +129,7 @@ func (p *partition) drop(err error) {
 	if p.unwatch(); p.lockTimer != nil {
 		p.lockTimer.Stop()
 	}
+	p.stopForwarding()
 	p.lane.queue.Post("share-partition dropped", p.wake)
 	p.lane.closeIfIdle()
 }

@@ -58,6 +58,7 @@ func (p *partition) load() {
 			return
 		}
 		p.window, p.storedStart = newWindow(start, s.Batches), s.StartOffset
+		p.recoverLetters()
 		p.save(nil)
 		p.wake()
 	})
@@ -98,6 +99,9 @@ func (p *partition) verify(holdAcquisitions bool) {
 			p.verifying--
 		}
 		if !coordinator.Unavailable(err) && (err != nil || s.StateEpoch != p.stateEpoch) {
+			if !kerr.Retriable(err) { // otherwise another leader has the letters
+				p.abandonLetters()
+			}
 			p.drop(errStale)
 		}
 		p.wake()
@@ -122,6 +126,7 @@ func (p *partition) save(done func(error)) {
 		return
 	}
 	p.writing = true
+	p.hideArchiving(change.Batches)
 	p.call(share.Write, change, func(_ share.State, err error) {
 		if coordinator.Unavailable(err) && p.err == nil {
 			p.retryWrite(confirm, err)

@@ -124,6 +124,8 @@ func (o *Observation) conditionFinding(conditions []condition.Condition, omitted
 		f.Remedies = append(f.Remedies, onlyCopyIsDamaged)
 	}
 	switch c := conditions[0]; {
+	case c.Group != "":
+		f.Next = explainGroup(c.Group)
 	case c.Topic != "":
 		f.Next = explainPartition(Partition{Topic: c.Topic, Partition: c.Partition})
 		f.affects(namedIn(conditions))

@@ -13,7 +13,7 @@ import (
 // internalTopics names, for each internal topic, the clients that stop when the topic takes no writes.
 var internalTopics = map[string]string{
 	"__consumer_offsets": "groups", "__transaction_state": "transactional producers", "__share_group_state": "share groups",
-	"__remote_log_metadata": "tiered partitions",
+	"__remote_log_metadata": "tiered partitions", "__share_dead_letters": "the dead letters of share groups",
 }
 
 func explainPartition(p Partition) []string { return []string{"explain", "partition", p.String()} }

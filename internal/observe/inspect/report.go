@@ -63,6 +63,8 @@ func (i *Inspector) answer(ctx context.Context, viewer Viewer, query condition.Q
 	switch {
 	case isAboutGroups && i.n.Broker() == nil:
 		return condition.Report{}
+	case query.Group != "" && query.Letters != nil:
+		return i.letterReport(ctx, lettersOf{viewer, query.Group, *query.Letters})
 	case isAboutGroups:
 		return condition.Report{Groups: i.surveyGroups(ctx, ProgressOf{Viewer: viewer, ID: query.Group, Silent: query.Silent})}
 	case query.Controllers != nil:
@@ -110,7 +112,9 @@ func (i *Inspector) Relay(access *rpc.Context, status Reply[NodeStatus], clients
 // visibleReport leaves out the topics that a reader may not describe. It changes nothing that its arguments share with others.
 func (i *Inspector) visibleReport(access *rpc.Context, r condition.Report, clients *condition.Clients) *condition.Report {
 	isHidden := func(topic string) bool { return topic != "" && !access.May(acl.Describe, acl.ResourceTopic, topic) }
-	r.Conditions = slices.DeleteFunc(slices.Clone(r.Conditions), func(c condition.Condition) bool { return isHidden(c.Topic) })
+	r.Conditions = slices.DeleteFunc(slices.Clone(r.Conditions), func(c condition.Condition) bool {
+		return isHidden(c.Topic) || (c.Group != "" && !access.May(acl.Describe, acl.ResourceGroup, c.Group))
+	})
 	for k, c := range r.Conditions {
 		if c.Kind.IsOfMirror() && c.Topic == "" && !mirror.MayReadProblems(access, i.n.Image()) {
 			r.Conditions[k].Detail = mirror.HiddenProblems

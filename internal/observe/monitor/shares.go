@@ -8,5 +8,5 @@ func (c *collector) sharePartitions(e *exposition) {
 		failures(float64(n), string(dependency))
 	}
 	e.family(counter, "ottla_share_dead_letters_total", "Dead letters that were written.")(float64(stats.WrittenDeadLetters))
-	e.family(counter, "ottla_share_dead_letters_lost_total", "Records that were archived without their dead letter.")(float64(stats.LostDeadLetters))
+	e.family(counter, "ottla_share_dead_letters_lost_total", "Dead letters that still waited when their share group was deleted.")(float64(stats.LostDeadLetters))
 }

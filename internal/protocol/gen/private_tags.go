@@ -18,4 +18,7 @@ var withPrivateTags = map[string]bool{
 
 	"ReadShareGroupStateRequest":  true,
 	"ReadShareGroupStateResponse": true,
+
+	"ReadShareGroupStateSummaryRequest":  true,
+	"ReadShareGroupStateSummaryResponse": true,
 }
