@@ -143,6 +143,24 @@ groups:
           summary: "{{ $labels.consumergroup }} has a lag on {{ $labels.topic }} and does not advance."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconsumerstalled
 
+      - alert: OttlaJobsDropped
+        expr: >-
+          sum by (job, consumergroup, topic) (increase(ottla_share_dropped_jobs_total[15m]) > 0
+          or (ottla_share_dropped_jobs_total > 0 unless ottla_share_dropped_jobs_total offset 15m))
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} has given up jobs of {{ $labels.topic }}."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlajobsdropped
+
+      - alert: OttlaJobsExpired
+        expr: >-
+          sum by (job, consumergroup, topic) (ottla_share_expired_jobs) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.topic }} were deleted before {{ $labels.consumergroup }} had finished them."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlajobsexpired
+
       - alert: OttlaConsumerLagUnreported
         expr: ottla_live_groups_without_lag_metrics > 0
         for: 15m

@@ -266,3 +266,25 @@ func TestLettersWithShareVersion1(t *testing.T) {
 		r.member("b").acquires(11, 19, 2)
 	})
 }
+
+func TestAQueueWithoutMembersIsAbandonedLikeAnExpiredGroup(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		isAbandoned := func() bool {
+			var queues []group.Queue
+			home := r.LeaderOf(group.OffsetsTopic)
+			home.Machine.Do("list", func() { home.Node.Groups().Queues("", func(all []group.Queue) { queues = all }) })
+			r.Await("the queues are listed", func() bool { return queues != nil })
+			return queues[0].IsAbandoned
+		}
+		a := r.member("a")
+		a.heartbeat(0)
+		a.heartbeat(-1)
+		r.RunFor(9 * time.Minute)
+		r.Expect(!isAbandoned(), "abandoned too early")
+		r.restartAllBrokers()
+		r.RunFor(time.Minute)
+		r.Expect(isAbandoned(), "not abandoned")
+		a.heartbeat(0)
+		r.Expect(!isAbandoned(), "abandoned with a member")
+	}, "offsets.retention.minutes=10")
+}

@@ -121,11 +121,20 @@ func (h *Host) CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequ
 
 // EndOffset asks a partition's leader for its high watermark.
 func (h *Host) EndOffset(topic string, partition int32, done func(int64, error)) {
+	h.listOffset(topic, partition, replica.LatestTimestamp, done)
+}
+
+// LogStartOffset asks a partition's leader for its log start offset.
+func (h *Host) LogStartOffset(topic string, partition int32, done func(int64, error)) {
+	h.listOffset(topic, partition, replica.EarliestTimestamp, done)
+}
+
+func (h *Host) listOffset(topic string, partition int32, timestamp int64, done func(int64, error)) {
 	leader, _ := h.Leader(topic, partition)
 	req := &protocol.ListOffsetsRequest{ReplicaId: -1, Topics: []protocol.ListOffsetsRequestListOffsetsTopic{{
 		Name: topic,
 		Partitions: []protocol.ListOffsetsRequestListOffsetsPartition{{
-			PartitionIndex: partition, CurrentLeaderEpoch: -1, Timestamp: replica.LatestTimestamp,
+			PartitionIndex: partition, CurrentLeaderEpoch: -1, Timestamp: timestamp,
 		}},
 	}}}
 	h.Send(leader, req, listOffsetsVersion, func(resp protocol.Response, _ error) {

@@ -66,6 +66,7 @@ func Print(ctx context.Context, client *admin.Client, s Selection) error {
 	if flushErr := r.out.Flush(); flushErr != nil {
 		return fmt.Errorf("print the jobs: %w", flushErr)
 	}
+	r.warnOfWaitingLetters(ctx)
 	switch {
 	case s.PositionFile == "":
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/committed"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
@@ -88,7 +89,7 @@ func (r *run) readOwnTopic(ctx context.Context, name string) error {
 	topic, err := r.DescribeTopics(ctx, []string{name}).Get(name)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
-		r.Tell("Warning: the group's dead-letter topic %q does not exist, so letters may wait for it.", name)
+		r.Tell("Warning: the group's dead-letter topic %q does not exist.", name)
 		return nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("cannot read the group's dead-letter topic: TOPIC_AUTHORIZATION_FAILED; this user needs Read on topic %s", name)
@@ -146,4 +147,19 @@ func (r *run) addLetter(letter *kgo.Record) {
 	}
 	r.copied[j] = sum
 	r.print(&kgo.Record{Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Key: letter.Key, Value: letter.Value, Headers: own})
+}
+
+// warnOfWaitingLetters says nothing if the group's coordinator does not tell soon. Its letters stay readable without one.
+func (r *run) warnOfWaitingLetters(ctx context.Context) {
+	ctx, cancel := r.Within(ctx, r.ShortWait())
+	defer cancel()
+	report, _ := admin.One(ctx, r.Coordinators(admin.Groups), r.Group, func(n admin.Node) (*condition.Report, error) {
+		return admin.AskForReport(ctx, n, condition.Query{Group: r.Group})
+	})
+	if report == nil || report.Groups == nil || len(report.Groups.Groups) == 0 {
+		return
+	}
+	if q := report.Groups.Groups[0].Queue; q != nil && q.WaitingLetters > 0 && q.Obstacle != "" {
+		r.Tell("Warning: a later run prints %s whose letters wait, because %s.", plural.Count(q.WaitingLetters, "more job"), command.Printable(q.Obstacle))
+	}
 }

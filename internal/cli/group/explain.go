@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/transaction"
+	"github.com/ottla-io/ottla/internal/logging/plural"
 )
 
 // NewExplainGroup makes the subcommand group of explain.
@@ -150,18 +151,23 @@ func (t *groupTool) explainLag(ctx context.Context, v groupView) error {
 	unknown := partitionFailures(views)
 	all = slices.DeleteFunc(all, func(p partitionProgress) bool { return p.lag <= 0 })
 	slices.SortStableFunc(all, func(a, b partitionProgress) int { return cmp.Compare(b.lag, a.lag) })
+	measure, reasonFor := "lag", func(p partitionProgress) string { return t.lagReason(ctx, p) }
+	if t.kind == shareKind {
+		measure = "depth"
+		reasonFor = v.workersOf
+	}
 	var total int64
 	lines := make([]string, len(all))
 	for i, p := range all {
 		if total += p.lag; i < shown {
-			lines[i] = fmt.Sprintf("%s: lag %d. %s", p.TopicPartition, p.lag, t.lagReason(ctx, p))
+			lines[i] = fmt.Sprintf("%s: %s %d. %s", p.TopicPartition, measure, p.lag, reasonFor(p))
 		}
 	}
 	if unknown != nil {
-		fmt.Fprintf(t.Out, "The lag is unknown for %v\nLag of the other partitions: %d.\n", unknown, total)
+		fmt.Fprintf(t.Out, "The %s is unknown for %v\n%s of the other partitions: %d.\n", measure, unknown, strings.ToUpper(measure[:1])+measure[1:], total)
 		t.MarkIncomplete()
 	} else {
-		fmt.Fprintf(t.Out, "Total lag: %d.\n", total)
+		fmt.Fprintf(t.Out, "Total %s: %d.\n", measure, total)
 	}
 	t.printSome(lines)
 	return nil
@@ -175,4 +181,18 @@ func (t *groupTool) lagReason(ctx context.Context, p partitionProgress) string {
 		reason = fmt.Sprintf("Member %q owns it and has committed nothing.", p.owner)
 	}
 	return strings.TrimSpace(reason + " " + transaction.Blocking(ctx, t.Client, p.TopicPartition))
+}
+
+// workersOf is lagReason for a share group, in which no member owns a partition.
+func (v groupView) workersOf(p partitionProgress) string {
+	workers := 0
+	for _, m := range v.members {
+		if m.assigned.Lookup(p.Topic, p.Partition) {
+			workers++
+		}
+	}
+	if workers == 0 {
+		return "It has no worker."
+	}
+	return fmt.Sprintf("It has %s.", plural.Count(workers, "worker"))
 }

@@ -74,11 +74,9 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 				done(o)
 				return
 			}
-			s.host.EndOffset(topic.Name, partition, func(end int64, err error) {
+			s.shareLag(topic.Name, partition, state, func(lag int64, err error) {
 				o.ErrorCode = kerr.Code(err)
-				if err == nil {
-					o.Lag = end - o.StartOffset - int64(state.Completed)
-				}
+				o.Lag = lag
 				done(o)
 			})
 		})

@@ -24,6 +24,8 @@ type Host interface {
 	MayDescribe(ctx *rpc.Context, topic string) bool
 	// CreateTopics creates topics as the request's principal. It does not retain ctx.
 	CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error))
+	// LogStartOffset asks a partition's leader for its log start offset.
+	LogStartOffset(topic string, partition int32, done func(int64, error))
 	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
 	// __consumer_offsets is part of the request's transaction (KIP-890).
 	VerifyOffsetCommit(

@@ -99,4 +99,7 @@ func (p *partition) applyAck(s *span, member string, kind int8) {
 		s.become(archived)
 	}
 	s.ackedBy = member
+	if s.state.final() {
+		p.countFinish()
+	}
 }

@@ -52,7 +52,7 @@ func (p *partition) readableBytes(limit int) int {
 // acquire locks records for a member, and returns the batches that contain them.
 func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, err error) {
 	defer p.save(nil)
-	p.skip(p.start, p.log.StartOffset())
+	p.skipExpired()
 	p.joinFinished()
 	from, ok := p.nextOffset()
 	if !ok {
@@ -69,6 +69,7 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 	}
 	windowEnd := p.end + p.number(maxRecordLocks) - p.inFlight()
 	a := acquisition{partition: p, demand: d, deadline: p.newLock(), limit: p.number(deliveryLimit), windowEnd: windowEnd, aborted: aborted}
+	a.began = p.lane.env.Monotonic()
 	for records = data[:0]; len(data) > 0 && d.records > 0 && !a.stopped && from < max(p.end, a.windowEnd); {
 		var batch record.Batch
 		if batch, data, err = record.NextStored(data); err != nil {
@@ -92,6 +93,7 @@ func (p *partition) acquire(d *demand) (records []byte, ranges []acquiredRange, 
 type acquisition struct {
 	*partition
 	*demand
+	began     time.Duration
 	deadline  time.Duration
 	limit     int64 // of the delivery count
 	windowEnd int64 // no batch that starts here or later joins the window
@@ -196,7 +198,7 @@ func (a *acquisition) allowance(s span, batch offsets) int64 {
 }
 
 func (a *acquisition) take(s *span) {
-	s.delivery = delivery{state: acquired, count: s.count + 1, cohort: s.cohort, owner: a.member, deadline: a.deadline}
+	s.delivery = delivery{state: acquired, count: s.count + 1, cohort: s.cohort, owner: a.member, deadline: a.deadline, acquiredAt: a.began}
 	a.taken, a.records = a.taken+s.size(), a.records-s.size()
 	if n := len(a.ranges); n > 0 {
 		if r := &a.ranges[n-1]; r.LastOffset+1 == s.first && r.DeliveryCount == s.count && (a.exact || s.first-r.FirstOffset < a.batchSize) {

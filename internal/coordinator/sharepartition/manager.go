@@ -76,6 +76,7 @@ type Manager struct {
 	host         Host
 	sessionCount atomic.Int64
 	outages      outages
+	tallies      tallies
 
 	mu     sync.Mutex
 	lanes  map[string]*lane             // by group

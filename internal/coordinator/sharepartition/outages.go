@@ -72,14 +72,3 @@ func (p *partition) reportOutage(d Dependency, err error) {
 		log.Warn("Cannot write dead letters; check the topic's leader, in-sync replicas and settings")
 	}
 }
-
-// letterLogInterval limits how often a share-partition logs that it gives up records.
-const letterLogInterval = time.Minute
-
-func (p *partition) countLetters(records, firstOffset int64, topic string) {
-	p.lane.outages.written.Add(records)
-	if now := p.lane.env.Monotonic(); records > 0 && now >= p.nextLetterLog {
-		p.nextLetterLog = now + letterLogInterval
-		p.logger().Warn("A share group has given up records; ottla share-groups --dropped prints them", "firstOffset", firstOffset, "deadLetterTopic", topic)
-	}
-}

@@ -35,16 +35,16 @@ type partition struct {
 
 	// leaderEpoch is the epoch in which the state was read. Writes go on carrying it in later epochs, so
 	// that the coordinator fences them if another broker has read the state in between.
-	leaderEpoch   int32
-	stateEpoch    int32
-	ready         bool  // the state is read, and a start offset is stored
-	verifying     int   // checks that acquisitions wait for
-	err           error // why it was dropped
-	storedStart   int64
-	writing       bool
-	confirm       []func(error) // wait for the next write
-	forwarder     forwarder
-	nextLetterLog time.Duration
+	leaderEpoch int32
+	stateEpoch  int32
+	ready       bool  // the state is read, and a start offset is stored
+	verifying   int   // checks that acquisitions wait for
+	err         error // why it was dropped
+	storedStart int64
+	writing     bool
+	confirm     []func(error) // wait for the next write
+	forwarder   forwarder
+	tally       *tally // nil until the state is read
 
 	fetches     []*fetch // wait for records
 	recordBytes int      // average size of the records read last
@@ -130,6 +130,7 @@ func (p *partition) drop(err error) {
 		p.lockTimer.Stop()
 	}
 	p.stopForwarding()
+	p.closeTally()
 	p.lane.queue.Post("share-partition dropped", p.wake)
 	p.lane.closeIfIdle()
 }
@@ -183,6 +184,7 @@ func (p *partition) releaseWhere(match func(delivery) bool) {
 
 func (p *partition) release(s *span) {
 	if int64(s.count) < p.number(deliveryLimit) {
+		p.countRetries(s.size())
 		s.become(available)
 	} else {
 		p.giveUp(s, false)

@@ -58,6 +58,9 @@ func (p *partition) load() {
 			return
 		}
 		p.window, p.storedStart = newWindow(start, s.Batches), s.StartOffset
+		if p.err == nil {
+			p.tally = p.lane.tallies.open(p.key, p.stateEpoch, p.lane.env.Monotonic())
+		}
 		p.recoverLetters()
 		p.save(nil)
 		p.wake()

@@ -25,15 +25,16 @@ func (s deliveryState) final() bool { return s == acknowledged || s == archived 
 
 // delivery is all that is known of a record.
 type delivery struct {
-	state    deliveryState
-	count    int16
-	cohort   offsets       // the records that were first acquired together with it; zero if unknown or final
-	owner    string        // the member that has acquired it
-	ackedBy  string        // the member whose acknowledgement is not stored yet, and may be repeated
-	deadline time.Duration // of the owner's lock
-	rejected bool          // why it is archiving; else it reached the delivery limit
-	unsaved  bool          // changed since the last write began
-	saving   bool          // part of the write that is in flight
+	state      deliveryState
+	count      int16
+	cohort     offsets       // the records that were first acquired together with it; zero if unknown or final
+	owner      string        // the member that has acquired it
+	ackedBy    string        // the member whose acknowledgement is not stored yet, and may be repeated
+	deadline   time.Duration // of the owner's lock
+	acquiredAt time.Duration // which a renewal leaves as it is
+	rejected   bool          // why it is archiving; else it reached the delivery limit
+	unsaved    bool          // changed since the last write began
+	saving     bool          // part of the write that is in flight
 }
 
 func (d delivery) stored() bool     { return !d.unsaved && !d.saving }

@@ -47,6 +47,9 @@ func troubleOf(g condition.GroupProgress) string {
 	if row := (diagnosis.Finding{Group: &g}).Row(); row != nil {
 		return cmp.Or(row.State, "behind")
 	}
+	if g.Queue != nil {
+		return diagnosis.QueueState(g)
+	}
 	if g.Dropouts != nil {
 		return "keeps rebalancing"
 	}
@@ -106,6 +109,11 @@ func (p *groupPage) setGroup(r *request, g *inspect.GroupDetail) {
 	if p.Trouble != "" {
 		worst := *g.Progress
 		worst.Backlogs = worst.Backlogs[:min(len(worst.Backlogs), 1)] // the table has the others
+		if worst.Queue != nil {
+			queue := *worst.Queue
+			queue.Holds = queue.Holds[:min(len(queue.Holds), 1)]
+			worst.Queue = &queue
+		}
 		p.Evidence = sentences(diagnosis.GroupHistory(worst))
 	}
 }

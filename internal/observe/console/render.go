@@ -216,9 +216,9 @@ func tone(state string) string {
 		return "good"
 	case "Leader", "leader", "Ongoing":
 		return "accent"
-	case "fenced", "offline", "unwritable", "under min ISR", "killed", "log directory offline", string(inspect.Stuck):
+	case "fenced", "offline", "unwritable", "under min ISR", "killed", "log directory offline", string(inspect.Stuck), string(inspect.Stopped):
 		return "bad"
-	case "Empty", "Dead", "CompleteAbort", "stopped", "no members", "has just started", inspect.ErrUnsupported.Error():
+	case "Empty", "Dead", "CompleteAbort", "stopped", "no members", "no workers", "has just started", inspect.ErrUnsupported.Error():
 		return "plain"
 	}
 	return "warn"

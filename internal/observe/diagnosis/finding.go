@@ -60,6 +60,9 @@ const (
 	groupStuck          Kind = "group_stuck"
 	groupBlocked        Kind = "group_blocked"
 	groupRebalancing    Kind = "group_rebalancing"
+	queueStopped        Kind = "queue_stopped"
+	jobHeld             Kind = "job_held"
+	jobsExpired         Kind = "jobs_expired"
 	moreFindings        Kind = "more_findings"
 	cutOffBroker             = Kind(condition.ControllerUnreachable)
 )

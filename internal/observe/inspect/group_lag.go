@@ -175,7 +175,7 @@ func (g *GroupLag) add(o *GroupOffset, isSubscribed bool) {
 		g.BeyondEnd++
 	case BelowStart:
 		g.BelowStart++
-	case Stuck, PassedOver: // only a group's own page finds that out
+	case Stuck, Stopped, PassedOver: // only a group's own page finds that out
 	}
 	g.Lag = g.Lag.Plus(lag)
 }
@@ -208,5 +208,9 @@ func (o *GroupOffset) setShared(all map[sharedPartition]sharedOffset, id string)
 		o.setUncommitted()
 	default:
 		o.Offset, o.Lag = amount.Exactly(s.start), amount.Exactly(s.lag)
+		if s.start < o.LogStart.Value() && s.lag >= o.End.Value()-o.LogStart.Value() {
+			o.Mark = BelowStart
+			o.Deleted = o.LogStart.Value() - s.start
+		}
 	}
 }

@@ -19,6 +19,7 @@ type Mark string
 // The marks, the worst first.
 const (
 	Stuck      Mark = "stuck"
+	Stopped    Mark = "has stopped" // Stuck, for a share group
 	BeyondEnd  Mark = "beyond the end"
 	BelowStart Mark = "records deleted"
 	PassedOver Mark = "stands still"
@@ -41,7 +42,7 @@ type GroupOffset struct {
 
 // severity does not rank a missing commit, which only matters as much as the lag that it leaves.
 func (o *GroupOffset) severity() int {
-	return slices.Index([]Mark{PassedOver, BelowStart, BeyondEnd, Stuck}, o.Mark)
+	return slices.Index([]Mark{PassedOver, BelowStart, BeyondEnd, Stopped, Stuck}, o.Mark)
 }
 
 // WorstFirst is the order of a group's offsets that starts with those that are marked, and goes on by lag.
@@ -110,9 +111,11 @@ func (d *groupDescriber) annotate(o GroupOffset) GroupOffset {
 	for _, b := range cmp.Or(d.out.Progress, new(condition.GroupProgress)).Backlogs {
 		switch {
 		case placeOf(b).TopicPartition != o.TopicPartition:
+		case b.IsStuck && d.out.Progress.Queue != nil:
+			o.Mark = Stopped
 		case b.IsStuck:
 			o.Mark = Stuck
-		case b.IsPassedOver() && o.Mark == "":
+		case b.IsPassedOver() && o.Mark == "" && d.out.Progress.Queue == nil:
 			o.Mark = PassedOver
 		}
 	}

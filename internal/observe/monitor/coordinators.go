@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -83,28 +84,56 @@ const maxGroupLabel = 1024
 // lag reports consumer lag under the names of kafka_exporter.
 func (c *collector) lag(ctx context.Context, e *exposition, groups []group.Summary) {
 	labels := []string{"consumergroup", "topic", "partition"}
-	current := e.family(gauge, "kafka_consumergroup_current_offset", "The committed offset of a group.", labels...)
-	lag := e.family(gauge, "kafka_consumergroup_lag", "Offsets between a group's committed offset and the high watermark.", labels...)
+	current := e.family(gauge, "kafka_consumergroup_current_offset", "The committed offset of a group. For a share group, the offsets that it has finished.", labels...)
+	lag := e.family(gauge, "kafka_consumergroup_lag", "Offsets between a group's committed offset and the high watermark. For a share group, its unfinished records.", labels...)
 	caughtUp := e.family(gauge, "ottla_consumergroup_caught_up", "1 if a group's lag holds no record to read, only deleted or aborted ones and transaction markers.", labels...)
-	groups = slices.DeleteFunc(groups, func(g group.Summary) bool { return g.Offsets == 0 })
+	queues, ofQueues := c.queuesInUse(ctx)
+	groups = append(slices.DeleteFunc(groups, func(g group.Summary) bool { return g.Offsets == 0 }), ofQueues...)
 	limit := c.n.Config().Int("ottla.metrics.max.group.offsets")
 	ids, liveOmitted := selectGroups(groups, limit, c.n.Env().Now())
 	e.gauge("ottla_live_groups_without_lag_metrics", "Groups with members or recent commits that do not fit into the lag metrics.", float64(liveOmitted))
-	positions, err := c.inspector.Positions(ctx, ids)
-	if err != nil {
-		ids = nil
-	}
-	e.gauge("ottla_groups_without_lag_metrics", "Groups left out of the lag metrics, as by ottla.metrics.max.group.offsets.", float64(len(groups)-len(ids)))
-	for _, p := range positions {
+	positions, readings, reported := c.readGroups(ctx, ids, queues)
+	e.gauge("ottla_groups_without_lag_metrics", "Groups left out of the lag metrics, as by ottla.metrics.max.group.offsets.", float64(len(groups)-reported))
+	report := func(p inspect.Position, offset int64) {
 		partition := strconv.Itoa(int(p.Partition))
-		current(float64(p.Offset), p.Group, p.Topic, partition)
+		current(float64(offset), p.Group, p.Topic, partition)
 		if p.Lag >= 0 {
 			lag(float64(p.Lag), p.Group, p.Topic, partition)
 		}
 	}
+	for _, p := range positions {
+		report(p, p.Offset)
+	}
+	for _, r := range readings {
+		report(r.Position, r.Finished) // one long job holds the start offset, but does not stall the queue
+		positions = append(positions, r.Position)
+	}
+	c.queues(e, readings)
 	for _, p := range c.inspector.CaughtUp(ctx, positions) {
 		caughtUp(1, p.Group, p.Topic, strconv.Itoa(int(p.Partition)))
 	}
+}
+
+// readGroups reads the share groups among ids while it reads the others, and counts the groups that it could read.
+func (c *collector) readGroups(ctx context.Context, ids []string, queues map[string]group.Queue) (_ []inspect.Position, readings []inspect.QueueReading, count int) {
+	var committing []string
+	var shared []group.Queue
+	for _, id := range ids {
+		if q, ok := queues[id]; ok {
+			shared = append(shared, q)
+		} else {
+			committing = append(committing, id)
+		}
+	}
+	var missing map[string]int
+	var reading sync.WaitGroup
+	reading.Go(func() { readings, missing = c.inspector.ReadQueues(ctx, shared, nil) })
+	positions, err := c.inspector.Positions(ctx, committing)
+	reading.Wait()
+	if err != nil {
+		committing = nil
+	}
+	return positions, readings, len(committing) + len(shared) - len(missing)
 }
 
 // liveAfterCommit is how long a commit shows that a group without members is in use.
