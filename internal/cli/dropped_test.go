@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/ottlatest"
@@ -25,6 +27,7 @@ func newQueues(t *testing.T, options ...ottlatest.Option) queues {
 		ottlatest.Setting("share.coordinator.state.topic.num.partitions", "1"), ottlatest.Setting("offsets.topic.num.partitions", "1"),
 		ottlatest.User("shop", "pw"), ottlatest.User("ann", "pw"), ottlatest.Allow("ann", "Describe", ottlatest.OnGroup("workers")),
 		ottlatest.Allow("shop", "Read", ottlatest.OnGroup("workers")), ottlatest.Allow("shop", "All", ottlatest.OnTopic("jobs")),
+		ottlatest.User("writer", "pw"), ottlatest.Allow("writer", "Write", ottlatest.OnTopic("*")),
 		ottlatest.User("root", "pw"), ottlatest.Allow("root", "All", ottlatest.OnCluster()), ottlatest.Allow("root", "All", ottlatest.OnTopic("*")),
 		ottlatest.Allow("root", "All", ottlatest.OnGroup("*")))...)
 	as := func(user string) string {
@@ -90,6 +93,11 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 	expectResult(t, "ottla "+dropped+q.ann, 0, `\AWarning: left out 4 letters`)
 	expectResult(t, "ottla share-groups --dropped --group others"+q.asShop, 1, `\Acannot read.*needs Describe on the group`)
 	expectResult(t, "ottla console-consumer --topic __share_dead_letters --partition 0 --from-beginning --exit-at-end"+q.asShop, 1, `AUTHORIZATION|authoriz`)
+
+	anyTopic := newClient(t, q.Cluster, loggedInAs("writer", "pw"), kgo.ClientID("__admin_client"))
+	if err := anyTopic.ProduceSync(t.Context(), &kgo.Record{Topic: "__share_dead_letters"}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("a user who may write all topics writes a letter: %v", err)
+	}
 
 	position := filepath.Join(t.TempDir(), "position")
 	onlyNew := dropped + " --topic jobs --position-file " + position + q.asShop

@@ -56,6 +56,8 @@ var privateTrials = map[int]trial{
 	20323: tryMinISR,
 	20380: tryTraffic,
 	20324: tryShareState,
+	20390: tryShareSummary(20390),
+	20391: tryShareSummary(20391),
 	20331: denied("controller", 1, with(protocol.NewBrokerHeartbeatRequest(), func(r *protocol.BrokerHeartbeatRequest) { r.SetClock(time.Now()) })),
 	20333: denied("controller", 1, protocol.NewBrokerHeartbeatRequest()),
 	20332: tryLineage,
@@ -206,7 +208,8 @@ func tryHealth(w *world, user string) {
 		req.UnknownTags = []wire.Tag{{Number: condition.Tag, Value: query}}
 		return string(w.send("broker", user, req, 1).(*protocol.DescribeClusterResponse).UnknownTags[0].Value)
 	}
-	for _, query := range [][]byte{nil, condition.Query{Layout: true, WantsFacts: true}.Encode(), condition.Query{Groups: true}.Encode()} {
+	letters := condition.Query{Group: "a-group", Letters: new(condition.LetterPosition)}.Encode()
+	for _, query := range [][]byte{nil, letters, condition.Query{Layout: true, WantsFacts: true}.Encode(), condition.Query{Groups: true}.Encode()} {
 		var got condition.Report
 		check(w.t, json.Unmarshal([]byte(report(user, query)), &got))
 		if !reflect.DeepEqual(got, condition.Report{Denied: true}) {
@@ -249,6 +252,14 @@ func tryShareState(w *world, user string) {
 	req := w.request(protocol.KeyReadShareGroupState, 0, commonVariants[0]).(*protocol.ReadShareGroupStateRequest)
 	req.UnknownTags = []wire.Tag{{Number: 20324}}
 	w.expectDenial("broker", user, req, 0)
+}
+
+func tryShareSummary(tag int) trial {
+	return func(w *world, user string) {
+		req := w.request(protocol.KeyReadShareGroupStateSummary, 1, commonVariants[0]).(*protocol.ReadShareGroupStateSummaryRequest)
+		req.UnknownTags = []wire.Tag{{Number: tag}}
+		w.expectDenial("broker", user, req, 1)
+	}
 }
 
 // tryLineage claims to succeed a connection of the super user, which must stay open.
