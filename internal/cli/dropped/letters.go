@@ -62,27 +62,40 @@ func (e pageError) Error() string {
 // nextPage may return a page with its error, for the name of the group's own topic.
 func (r *run) nextPage(ctx context.Context) (page *condition.LetterPage, _ error) {
 	query := condition.Query{Group: r.Group, Letters: &r.position.Internal}
-	isOld := func(err error) bool { return errors.Is(err, errNoPages) }
 	mayPass := func(err error) bool { return errors.As(err, new(pageError)) || admin.CauseOf(err) == admin.Silent }
 	err := r.Retry(ctx, mayPass, func(bool) error {
-		return r.AtAnyBroker(ctx, isOld, func(string) error {
-			report, err := admin.AskForReport(ctx, r.Client, query)
-			switch {
-			case err != nil:
-				return err
-			case report.Denied:
-				return fmt.Errorf("cannot read the letters of group %q: GROUP_AUTHORIZATION_FAILED; this user needs Describe on the group", r.Group)
-			case report.Letters == nil:
-				return errNoPages
-			}
-			page = report.Letters
-			if page.Error != "" {
-				return pageError(page.Error)
-			}
-			return nil
-		})
+		report, err := r.askAnyUpgraded(ctx, query)
+		switch {
+		case err != nil:
+			return err
+		case report.Denied:
+			return fmt.Errorf("cannot read the letters of group %q: GROUP_AUTHORIZATION_FAILED; this user needs Describe on the group", r.Group)
+		}
+		page = report.Letters
+		if page.Error != "" {
+			return pageError(page.Error)
+		}
+		return nil
 	})
 	return page, err
+}
+
+// askAnyUpgraded goes on to the other brokers if the first runs Kafka or an older Ottla, which ignore the query.
+func (r *run) askAnyUpgraded(ctx context.Context, query condition.Query) (*condition.Report, error) {
+	hasUnderstood := func(report *condition.Report) bool { return report.Denied || report.Letters != nil }
+	report, err := admin.AskForReport(ctx, r.Client, query)
+	if err != nil || hasUnderstood(report) {
+		return report, err
+	}
+	brokers, err := r.BrokerIDs(ctx)
+	for _, id := range brokers {
+		report, failure := admin.One(ctx, r.Nodes(), id, func(n admin.Node) (*condition.Report, error) { return admin.AskForReport(ctx, n, query) })
+		if failure == nil && hasUnderstood(report) {
+			return report, nil
+		}
+		err = errors.Join(err, failure)
+	}
+	return nil, errors.Join(errNoPages, err)
 }
 
 func (r *run) readOwnTopic(ctx context.Context, name string) error {
