@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator/deadletter"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -213,7 +214,8 @@ func (q *jobQueue) direct() {
 // drain waits until each job is done or has a letter.
 func (q *jobQueue) drain() {
 	for deadline := q.Now() + 3*time.Minute; q.Violation == nil; q.RunFor(time.Second) {
-		q.readLetters()
+		q.readLetters(letterTopic)
+		q.readLetters(deadletter.Topic)
 		i := slices.IndexFunc(q.partitions, func(p *jobPartition) bool { return len(p.open) > 0 })
 		switch {
 		case i < 0 && q.writing == 0:
@@ -225,15 +227,15 @@ func (q *jobQueue) drain() {
 	}
 }
 
-func (q *jobQueue) readLetters() {
-	_, leader, err := LeaderReplica(q.Cluster, letterTopic, 0)
+func (q *jobQueue) readLetters(topic string) {
+	_, leader, err := LeaderReplica(q.Cluster, topic, 0)
 	if err != nil {
 		return
 	}
 	for log, next := leader.Log(), int64(0); next < log.HighWatermark(); {
 		batch := BatchFrom(log, next)
 		var r record.Record
-		for it := batch.Iter(nil); it.Next(&r); {
+		for it := batch.Iter(record.GetDecompressor()); it.Next(&r); {
 			q.noteLetter(r.Headers)
 		}
 		next = batch.NextOffset()

@@ -260,7 +260,7 @@ func TestShareFetchWaitsForAnUnavailableStateTopic(t *testing.T) {
 	})
 }
 
-// drain accepts a range of records, but rejects every hundredth.
+// drain accepts a range of records, but rejects every 25th.
 func (c *shareClient) drain(from, to int64) {
 	var acks []shareAck
 	for next, deadline := from, c.Now()+10*time.Minute; next < to || len(acks) > 0; {
@@ -269,14 +269,14 @@ func (c *shareClient) drain(from, to int64) {
 		acks = nil
 		for _, got := range p.AcquiredRecords {
 			for next = got.FirstOffset; next <= got.LastOffset; next++ {
-				acks = append(acks, ack(next, next, map[bool]int8{true: ackReject, false: AckAccept}[next%100 == 0]))
+				acks = append(acks, ack(next, next, map[bool]int8{true: ackReject, false: AckAccept}[next%25 == 0]))
 			}
 		}
 	}
 }
 
 func TestShareDeadLetterTopicOutage(t *testing.T) {
-	const records, rejected = 5000, 50 // more than the window takes
+	const records, rejected = 5000, 200 // more than the window takes
 	for _, c := range []struct {
 		name       string
 		hung       bool

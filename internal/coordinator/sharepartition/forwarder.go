@@ -147,20 +147,8 @@ func (p *partition) mustDivert(now time.Duration) bool {
 	return now < f.urgentUntil || now-f.own.since >= longest || p.lettersHoldUpJobs()
 }
 
-// lettersHoldUpJobs reports whether no further record can be delivered, or the letters that wait take half of the window.
-// The finished spans between them count too, because the stored state has to keep those.
-func (p *partition) lettersHoldUpJobs() bool {
-	var taken int64
-	for _, s := range p.spans {
-		if s.state == archiving {
-			taken += s.size()
-		} else if s.state.final() {
-			taken++
-		}
-	}
-	_, hasRoom := p.nextOffset()
-	return !hasRoom || taken >= p.number(maxRecordLocks)/2
-}
+// lettersHoldUpJobs reports whether the letters that wait take half of the records that may be in flight.
+func (p *partition) lettersHoldUpJobs() bool { return p.waitingLetters() >= p.number(maxRecordLocks)/2 }
 
 // write makes one attempt, with as many letters as fit into a batch.
 func (p *partition) write(r *route, now time.Duration) {
