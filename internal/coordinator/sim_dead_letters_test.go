@@ -129,7 +129,8 @@ func (r shareRun) setShareVersion1() {
 
 func TestEveryWayToTheDeliveryLimitLeavesALetter(t *testing.T) {
 	playShared(t, 100, func(r shareRun) {
-		r.AlterResource(brokerConfig, "", "ottla.topic.policy.name.regex="+WorkloadTopic)
+		r.Alter("cleanup.policy=delete")
+		r.AlterResource(brokerConfig, "", "log.cleanup.policy=compact", "ottla.topic.policy.name.regex="+WorkloadTopic)
 		r.AlterResource(groupConfig, ShareGroupID, twoDeliveries, "errors.deadletterqueue.copy.record.enable=true")
 		a := r.member("a")
 		a.acquires(0, 9, 1)
@@ -151,7 +152,7 @@ func TestEveryWayToTheDeliveryLimitLeavesALetter(t *testing.T) {
 		r.awaitLetters(deadletter.Topic, 30)
 		r.Expect(r.lettersIn(deadletter.Topic)[0] == 10 && r.complaint() == "", "the condition says %q", r.complaint())
 		a.acquires(40, 49, 1)
-	}, "auto.create.topics.enable=false", "log.cleanup.policy=compact", "log.retention.bytes=1")
+	}, "auto.create.topics.enable=false")
 }
 
 func TestLettersWaitForAMendedTopicWithoutAWorker(t *testing.T) {

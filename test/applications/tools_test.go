@@ -63,7 +63,7 @@ func TestShareTools(t *testing.T) {
 	tool := toolOf(t, c)
 	fill(t, newClient(t, c), 6, 7)
 	tool("share-groups $B --reset-offsets --group s --topic in:0 --to-earliest --execute", `s in 0 0 exit 0`)
-	tool("explain group s $B", `share group in state Empty.* in-0: lag 1`)
+	tool("explain group s $B", `share group in state Empty.* in-0: depth 1`)
 	tool("console-share-consumer $B --group s --topic in --max-messages 1 --release", `^6 Processed a total of 1 messages exit 0`)
 	tool("console-share-consumer $B --group s --topic in --max-messages 1", `^6 Processed a total of 1 messages exit 0`)
 	tool("share-groups $B --describe --group s", `LAG s in 0 1 0 `)

@@ -145,7 +145,8 @@ func (p *partition) countLetters(records, firstOffset int64, topic string) {
 		return
 	}
 	p.lane.outages.written.Add(records)
-	t, now, mustLog := p.tally, p.lane.env.Monotonic(), false
+	t, now := p.tally, p.lane.env.Monotonic()
+	var mustLog bool
 	t.change(func() {
 		t.letters += records
 		t.finishedAt = now
@@ -169,7 +170,8 @@ func (p *partition) skipExpired() {
 	if expired == 0 {
 		return
 	}
-	t, now, mustLog := p.tally, p.lane.env.Monotonic(), false
+	t, now := p.tally, p.lane.env.Monotonic()
+	var mustLog bool
 	t.change(func() {
 		if now-t.expiredAt >= tallyRetention {
 			t.expired = 0
