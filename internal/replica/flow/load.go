@@ -64,16 +64,16 @@ func (l *Load) add(other Load, sign int64) {
 
 // Limits say what one push may carry.
 type Limits struct {
-	mayCopy   bool
+	copied    int64
 	throttled [protocol.StreamThrottles]int64
 }
 
 // Allowance returns how many bytes of a class fit into a push that has the given load already.
 func (l Limits) Allowance(class Class, used Load) int64 {
-	if class.IsCopy && !l.mayCopy {
-		return 0
-	}
 	bytes := int64(math.MaxInt32)
+	if class.IsCopy {
+		bytes = min(bytes, l.copied-used.copied)
+	}
 	for i := range l.throttled {
 		if class.isThrottledBy(i) {
 			bytes = min(bytes, l.throttled[i]-used.throttled[i])

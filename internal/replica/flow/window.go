@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"math"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -19,6 +20,7 @@ const (
 	initialSize = fullPushBytes / 2
 	// minCopySize lets the copies of many short logs start without waiting for each other.
 	minCopySize = 128 << 10
+	maxCopyTime = time.Second
 	// queueSlack is the delay beyond the round trip that does not count as a queue. It absorbs the follower's appends.
 	queueSlack = 5 * time.Millisecond
 
@@ -133,11 +135,23 @@ func (w *Window) NeedsPing(now time.Duration) bool {
 // turns, as with Fetch.
 func (w *Window) Limits() Limits {
 	copied, inSync := w.load.copied, w.load.total-w.load.copied
-	l := Limits{mayCopy: copied < inSync || w.hasRoom(copied, max(w.copySize, minCopySize))}
+	var l Limits
+	if copied < inSync || w.hasRoom(copied, max(w.copySize, minCopySize)) {
+		l.copied = w.maxCopiedBytes()
+	}
 	for i, credit := range w.credits {
 		l.throttled[i] = max(credit, 0) - w.load.throttled[i]
 	}
 	return l
+}
+
+// maxCopiedBytes bounds the copies in one push to what a slow link moves in maxCopyTime. A write waits behind them, and
+// after its timeout the producer's retries would no longer wait for the follower.
+func (w *Window) maxCopiedBytes() int64 {
+	if !w.hasQueue {
+		return math.MaxInt64
+	}
+	return max(int64(float64(w.size)*maxCopyTime.Seconds()/w.queueTime().Seconds()), minCopySize)
 }
 
 // OnSent counts a push. isCrowded says that it was full before each partition had its turn.

@@ -233,3 +233,14 @@ func TestTinyPushesWaitForEachOtherOnlyIfEachCostsTheFollowerTime(t *testing.T) 
 		}
 	}
 }
+
+func TestACopyTakesASlowLinkForOnlyASecondAtATime(t *testing.T) {
+	for rate, want := range map[int]int64{50_000: minCopySize, 300_000: 300_000, 100 * mib: mib} {
+		l := newLink(rate, 0)
+		l.run(time.Minute)
+		l.OnUpdate(protocol.StreamUpdate{Received: l.pushes}, l.busyUntil)
+		if got := min(l.Limits().Allowance(Class{IsCopy: true}, Load{}), mib); got < want*9/10 || got > want*11/10 {
+			t.Errorf("at %d bytes a second, a push may copy %d bytes, want %d", rate, got, want)
+		}
+	}
+}
