@@ -186,6 +186,10 @@ func (c *Controller) unregisterBroker(id int32, principal string) (operation.Ste
 	var changes replication.Summary
 	return c.withBrokerBusy(id, leavesISRs, operation.Steps{
 		c.state.replication.RemoveUnregistered(id, &changes),
+		func(records *[]metadata.Versioned) bool { // a later broker with this id is a new one
+			*records = append(*records, c.state.configs.Uncordon(id)...)
+			return true
+		},
 		c.state.cluster.Unregister(broker.Incarnation()),
 		operation.Do(func() { c.logger.Info("Unregistered broker", changes.Attrs("broker", id, "principal", principal)...) }),
 	}), nil

@@ -249,7 +249,6 @@ func (w *walkthrough) recoverQuorum() {
 
 func (w *walkthrough) removeBroker() {
 	w.await(1, w.block("Remove a broker", 0), "Broker 4 holds no replicas, and stays cordoned")
-	w.run(1, w.block("Remove a broker", 2))
 	w.signal(syscall.SIGTERM, 4)
 	w.run(1, w.block("Remove a broker", 1))
 }

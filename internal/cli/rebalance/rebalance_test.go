@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -91,6 +93,23 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 	}
 	f.expectSettings(strings.Replace(before, "\norders", "\n3 cordoned.log.dirs=*\norders", 1))
 	f.run("", 0, "Broker 3 is cordoned", "There is nothing to move")
+}
+
+func TestALaterBrokerWithTheIDOfARemovedOneGetsReplicas(t *testing.T) {
+	f := newFixture(t, 3)
+	f.create("orders", 0, []int32{1, 3})
+	f.setBroker(2, cordonKey, "*")
+	f.setBroker(3, cordonKey, "*")
+	removed := f.Brokers()[2]
+	removed.Stop()
+	req := kmsg.NewPtrUnregisterBrokerRequest()
+	req.BrokerID = removed.ID()
+	resp, err := req.RequestWith(t.Context(), f.client.Broker(1))
+	must(t, err)
+	must(t, kerr.ErrorForCode(resp.ErrorCode))
+	removed.Start()
+	f.expectSettings("2 cordoned.log.dirs=*")
+	f.create("later", 0, []int32{3})
 }
 
 func TestBadFlags(t *testing.T) {

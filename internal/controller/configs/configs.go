@@ -6,6 +6,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"strconv"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller/features"
@@ -153,6 +154,15 @@ func (m *Manager) copyOf(res Resource) map[string]string {
 		return maps.Collect(settings.All())
 	}
 	return map[string]string{}
+}
+
+// Uncordon returns the record that deletes a broker's cordon, or none if it has no cordon.
+func (m *Manager) Uncordon(broker int32) []metadata.Versioned {
+	res := Resource{Broker, strconv.Itoa(int(broker))}
+	if _, isSet := m.value(res, cordonedDirsKey); !isSet {
+		return nil
+	}
+	return []metadata.Versioned{Record(res, cordonedDirsKey, "", false /* isSet */)}
 }
 
 // Record returns a ConfigRecord that sets a value, or deletes the setting if isSet is false.
