@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/logging/logattr"
@@ -56,7 +57,7 @@ type replicaID struct {
 type lag struct{ target, toTarget, toHighWatermark int64 }
 
 // NotInSync is like NotReady, but also waits until the node has caught up after its start. A
-// controller must have the committed metadata. A broker's replicas must be in their ISRs, and have
+// controller must have the committed metadata, and be a voter if it has auto-join. A broker's replicas must be in their ISRs, and have
 // reached their targets. The wait ends for good then, or when no replica has made progress for
 // ottla.insync.timeout.ms. A later ISR shrink therefore never takes a serving broker out of a load
 // balancer. It can block for probeWait, so no core may call it.
@@ -67,6 +68,9 @@ func (n *Node) NotCaughtUp() error { return n.awaitReplicas(false /* mayGiveUp *
 
 func (n *Node) awaitReplicas(mayGiveUp bool) error {
 	if err := n.NotReady(); err != nil {
+		return err
+	}
+	if err := n.awaitVote(mayGiveUp); err != nil {
 		return err
 	}
 	if n.asBroker == nil {
@@ -82,6 +86,26 @@ func (n *Node) awaitReplicas(mayGiveUp bool) error {
 		_, err = n.asBroker.probeReplicas(mayGiveUp)
 	}
 	return err
+}
+
+// joinWait follows a controller from its first probe until it is a voter.
+type joinWait struct {
+	once     sync.Once
+	began    time.Duration // monotonic
+	hasEnded atomic.Bool
+}
+
+// awaitVote fails while auto-join has yet to add this controller, because the quorum cannot spare another voter until then.
+func (n *Node) awaitVote(mayGiveUp bool) error {
+	w, now := &n.joinWait, n.env.Monotonic()
+	w.once.Do(func() { w.began = now })
+	if !n.quorum.IsJoining() {
+		w.hasEnded.Store(true)
+	}
+	if w.hasEnded.Load() || (mayGiveUp && now-w.began >= n.cfg.Duration("ottla.insync.timeout.ms")) {
+		return nil
+	}
+	return errors.New("the controller is not a voter yet; its log says why it cannot join the quorum")
 }
 
 // probeReplicas fails while the wait for the replicas goes on. shouldWait is set if a leader's response is due.

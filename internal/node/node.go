@@ -88,6 +88,7 @@ type Node struct {
 	server          *server.Server
 	telemetry       *telemetry.Service // nil without a collector
 
+	joinWait   joinWait
 	conditions *condition.Set
 	hasPeers   atomic.Bool    // the metadata has listed another broker
 	space      *space.Monitor // nil if the reserve is off

@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -139,8 +140,14 @@ func (q *Quorum) reportUnreachable(to destination, err error) {
 		return
 	}
 	d.nextReportAt = now + unreachableWarnInterval
-	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable",
-		"tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
+	attrs := slog.Group("", "tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
+	if q.cfg.AutoJoin && q.voters().Len() == 0 && q.raftLog.EndOffset() == 0 {
+		q.logger.Warn("Cannot reach a quorum leader, and this controller was formatted to join a cluster, so it founds none; "+
+			"start the other controllers. If all of them are empty and you want a new cluster, stop every node, empty the "+
+			"directories again, and only then start them", attrs)
+		return
+	}
+	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable", attrs)
 }
 
 // isSettingUp reports whether the node waits for its first quorum, and was told that this can take long. Any goroutine may call it.

@@ -92,6 +92,7 @@ type view struct {
 	endOffset      int64
 	kraftVersion   int16
 	voters         *VoterSet
+	isJoining      bool
 	reportedVoters *VoterSet // the leader's leaderState.reportedVoters; nil on other nodes
 }
 
@@ -135,6 +136,9 @@ func open(e env.Env, cfg Config, segments raftlog.Segments) (*Quorum, error) {
 	if q.election, err = quorumstate.Read(e.FS(), cfg.LogDir()); err != nil {
 		return nil, err
 	}
+	if err := q.checkKnowsItsVoters(); err != nil {
+		return nil, err
+	}
 	q.openedWithLoss = q.hasLostLastCopy()
 	q.logger.Debug("Loaded metadata log", "dir", cfg.LogDir(), "logEndOffset", q.raftLog.EndOffset(),
 		"snapshots", q.raftLog.Snapshots(), "epoch", q.election.Epoch, "voters", q.voters().IDs())
@@ -154,6 +158,21 @@ func (q *Quorum) loadHistory() error {
 	return nil
 }
 
+// checkKnowsItsVoters stops a voter of a static quorum whose settings no longer list the voters. It would never vote
+// again, and once all have such settings, no leader is elected.
+func (q *Quorum) checkKnowsItsVoters() error {
+	if !q.cfg.Voter || len(q.cfg.StaticVoters) > 0 || q.history.Latest().KRaftVersion >= 1 {
+		return nil
+	}
+	earlier, err := quorumstate.ReadStaticVoters(q.env.FS(), q.cfg.LogDir())
+	if err != nil || earlier.Get(q.cfg.NodeID) == nil {
+		return err
+	}
+	return fmt.Errorf("this controller has voted in a static quorum of the nodes %v, but controller.quorum.voters is not set. No data was changed. "+
+		"To make the quorum dynamic, start the controllers with their earlier settings, run ottla features upgrade --feature kraft.version=1, "+
+		"and only then remove that setting", earlier.IDs())
+}
+
 // publish updates the view for other goroutines.
 func (q *Quorum) publish() {
 	latest := q.history.Latest()
@@ -165,6 +184,7 @@ func (q *Quorum) publish() {
 		voters:        latest.Voters,
 		leaderAddress: q.leaderAddress(),
 		votedFor:      q.election.Voted.ID,
+		isJoining:     q.cfg.AutoJoin && latest.KRaftVersion >= 1 && !q.wasVoter && !q.history.WasVoter(q.cfg.key(), q.highWatermark),
 	}
 	if l, ok := q.state.(*leaderState); ok {
 		v.endOffset = l.syncedOffset
@@ -212,6 +232,9 @@ func (q *Quorum) LogEndOffset() int64 { return q.view.Load().endOffset }
 
 // Voters returns the latest voter set, committed or not.
 func (q *Quorum) Voters() *VoterSet { return q.view.Load().voters }
+
+// IsJoining reports whether auto-join has yet to make this controller a voter, in a committed voter set.
+func (q *Quorum) IsJoining() bool { return q.view.Load().isJoining }
 
 // KRaftVersion returns the level of kraft.version.
 func (q *Quorum) KRaftVersion() int16 { return q.view.Load().kraftVersion }
