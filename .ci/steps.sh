@@ -46,6 +46,16 @@ skip() {
 # note TEXT prints a line, and repeats it after the summary.
 note() { echo "$1" | tee -a "$work/notes"; }
 
+# A script may replace these. before_step may name a file in $log, which gets a copy of the step's output.
+log=''
+before_step() { :; }
+after_step() { :; }
+
+run_step() (
+	set -e
+	"step_$current"
+)
+
 # run_steps runs the selected steps, also after a failure, prints a summary and exits. The steps share the directory $work.
 run_steps() {
 	local start code result summary='' status=0
@@ -56,11 +66,13 @@ run_steps() {
 		current=${selected[position]}
 		printf '\n== %s: %s\n' "$current" "${about[$current]}"
 		start=$SECONDS
+		before_step
 		set +e # on the left of ||, bash would ignore the step's own set -e
-		(
-			set -e
-			"step_$current"
-		)
+		if [ -z "$log" ]; then
+			run_step
+		else
+			run_step 2>&1 | tee "$log"
+		fi
 		code=$?
 		set -e
 		result=passed
@@ -71,6 +83,7 @@ run_steps() {
 			result=skipped
 			rm "$work/skipped"
 		fi
+		after_step $result $((SECONDS - start))
 		summary+=$(printf '%-12s %-7s %5d s' "$current" $result $((SECONDS - start)))$'\n'
 	done
 	printf '\n== Summary of %s\n%s%-20s %5d s\n' "$(git describe --always --dirty)" "$summary" total $SECONDS

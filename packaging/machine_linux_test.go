@@ -82,7 +82,7 @@ func isolate(t testing.TB) {
 	t.Helper()
 	runtime.LockOSThread() // never unlocked: the thread ends with the test
 	err := unix.Unshare(unix.CLONE_NEWNET)
-	if errors.Is(err, unix.EPERM) {
+	if errors.Is(err, unix.EPERM) && os.Getenv("OTTLA_TEST_LACKS_NOTHING") == "" {
 		t.Skip("a network namespace needs root")
 	}
 	check(t, err)

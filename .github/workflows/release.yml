@@ -15,7 +15,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   checks:
-    # The steps of .ci/release but vm, which emulates a machine.
+    # The steps of .ci/release but vm, which emulates a machine, and search, which runs every night.
     strategy:
       fail-fast: false
       matrix:
@@ -24,6 +24,7 @@ jobs:
           - interop applications security mirror
           - conformance migrations
           - suites
+          - manual
           - stores containers browser zones
           - grid
           - growth

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // stallReads makes the kernel hold every read of a file until resume is called. The file must not be open yet.
@@ -26,7 +27,7 @@ func stallReads(t *testing.T, path string) (resume func()) {
 	t.Helper()
 	fd, err := unix.FanotifyInit(unix.FAN_CLASS_CONTENT|unix.FAN_CLOEXEC|unix.FAN_UNLIMITED_QUEUE, unix.O_RDONLY)
 	if err != nil {
-		t.Skipf("fanotify needs root: %v", err)
+		thorough.Lacks(t, "fanotify needs root: %v", err)
 	}
 	resume = sync.OnceFunc(func() { _ = unix.Close(fd) })
 	t.Cleanup(resume)

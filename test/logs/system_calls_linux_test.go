@@ -18,13 +18,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // callsOfSet returns the system calls that SystemCallFilter allows for one of systemd's sets.
 func callsOfSet(t *testing.T, set string) (names []string) {
 	out, err := exec.Command("systemd-analyze", "syscall-filter", set).Output()
 	if err != nil {
-		t.Skipf("systemd-analyze is needed: %v", err)
+		thorough.Lacks(t, "systemd-analyze is needed: %v", err)
 	}
 	for _, m := range regexp.MustCompile(`(?m)^ +([@\w-]+)$`).FindAllStringSubmatch(string(out), -1) {
 		if strings.HasPrefix(m[1], "@") {

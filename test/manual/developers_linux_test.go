@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func TestFirstSteps(t *testing.T) {
@@ -26,7 +28,7 @@ func TestFirstSteps(t *testing.T) {
 
 func newDevelopersCluster(t *testing.T) *network {
 	if _, err := exec.LookPath("jq"); err != nil {
-		t.Skip("this test needs jq")
+		thorough.Lacks(t, "this test needs jq")
 	}
 	n := newNetwork(t, 3)
 	n.admin(n.block("Write the files", 0))

@@ -31,7 +31,7 @@ type network struct {
 func newNetwork(t *testing.T, hosts int) *network {
 	thorough.Only(t)
 	if _, err := exec.LookPath("mkfs.xfs"); err != nil || os.Geteuid() != 0 {
-		t.Skip("this test needs root and mkfs.xfs, for namespaces and disks")
+		thorough.Lacks(t, "this test needs root and mkfs.xfs, for namespaces and disks")
 	}
 	n := &network{codeBlocks: readManual(t), t: t, root: t.TempDir(), running: map[string]*exec.Cmd{}}
 	self, err := os.Executable()

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 func check(t *testing.T, err error) {
@@ -298,7 +299,7 @@ func TestARemovedHostReturnsWithANewID(t *testing.T) {
 
 func TestGitTakesNoSecret(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("this test needs git")
+		thorough.Lacks(t, "this test needs git")
 	}
 	dir := newCluster(t, "a")
 	write(t, filepath.Join(dir, "shop.properties"), "a password")

@@ -110,14 +110,14 @@ func probeDuringAppends(t *testing.T, dir string) {
 // mountNew returns an empty file system on a loop device.
 func mountNew(t *testing.T, kind string) string {
 	if _, err := exec.LookPath("mkfs." + kind); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and mkfs." + kind)
+		thorough.Lacks(t, "needs root and mkfs.%s", kind)
 	}
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "sh", "-c", `truncate -s 320M "$1" && mkfs.$0 -q "$1"`, kind, image).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount a loop device: %s", out)
+		thorough.Lacks(t, "cannot mount a loop device: %s", out)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {

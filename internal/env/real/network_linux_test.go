@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/test/thorough"
 )
 
 // The test changes a sysctl, so it runs itself again in a network namespace of its own.
@@ -21,7 +22,7 @@ func TestARaisedTCPWmemAppliesToNewConnections(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env, cmd.SysProcAttr = append(os.Environ(), isolated+"=1"), &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		if out, err := cmd.CombinedOutput(); errors.Is(err, syscall.EPERM) {
-			t.Skip("a network namespace needs root")
+			thorough.Lacks(t, "a network namespace needs root")
 		} else if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
@@ -30,7 +31,7 @@ func TestARaisedTCPWmemAppliesToNewConnections(t *testing.T) {
 	raiseLoopback(t)
 	setLargest := func(bytes int) {
 		if err := os.WriteFile("/proc/sys/net/ipv4/tcp_wmem", []byte("4096 16384 "+strconv.Itoa(bytes)), 0); err != nil {
-			t.Skip("cannot set the sysctl:", err)
+			thorough.Lacks(t, "cannot set the sysctl: %v", err)
 		}
 	}
 	setLargest(1 << 16)
