@@ -99,7 +99,7 @@ func runCluster(t *testing.T, nodes []clusterNode) {
 		containers, stopLast = append(containers, c), c.start(c.cmd...)
 	}
 	for _, c := range containers {
-		c.run(installed, "ready", "--wait", "60s")
+		c.run(installed, "ready", "--in-sync", "--wait", "60s")
 	}
 	server := nodes[0].hosts[0] + ":9092"
 	containers[0].roundTrip(installed, server)

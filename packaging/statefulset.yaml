@@ -59,6 +59,10 @@ spec:
               value: "3"
             - name: KAFKA_MIN_INSYNC_REPLICAS
               value: "2"
+            - name: KAFKA_LOG_FLUSH_INTERVAL_MESSAGES # so that a power cut of all nodes loses no acknowledged record
+              value: "1"
+            - name: KAFKA_OTTLA_LOG_JOURNAL_ENABLE
+              value: "true"
             - name: KAFKA_OTTLA_HTTP_LISTENER
               value: ":9095"
           ports:
@@ -70,7 +74,8 @@ spec:
             periodSeconds: 2
             failureThreshold: 300
           readinessProbe:
-            httpGet: {path: /insyncz, port: http} # an eviction waits for the pod's replicas
+            httpGet: {path: "/insyncz?strict", port: http} # an eviction waits for the pod's replicas
+            initialDelaySeconds: 35 # until the cluster's DNS no longer gives the pod's old address
             timeoutSeconds: 5
             periodSeconds: 5
           livenessProbe:

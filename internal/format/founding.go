@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -44,15 +45,20 @@ func OtherControllers(cfg *config.Node) (others []string, isFirst bool, err erro
 		}
 	}
 	switch {
-	case !isController:
+	case !isController, isFirst && len(others) == 0:
 	case len(others) == 0:
 		return nil, false, errors.New("--found-or-join asks the other controllers, but controller.quorum.bootstrap.servers names none; " +
-			"list all controllers there, or format a single one with --standalone")
+			"list all controllers there")
 	case !cfg.Bool("controller.quorum.auto.join.enable"):
 		return nil, false, errors.New("--found-or-join needs controller.quorum.auto.join.enable=true on each controller, " +
 			"or only one of them would vote; add that line to the file")
 	}
 	return others, isFirst, nil
+}
+
+// NamesItself reports whether a controller's own address is among its bootstrap servers.
+func NamesItself(cfg *config.Node) bool {
+	return slices.ContainsFunc(cfg.QuorumBootstrapServer, func(server config.HostPort) bool { return isOwnEndpoint(cfg, server) })
 }
 
 func isOwnEndpoint(cfg *config.Node, server config.HostPort) bool {

@@ -30,7 +30,7 @@ func TestOnlyTheFirstControllerCanFound(t *testing.T) {
 		"": "[b:1 c:1] true <nil>",
 		"controller.quorum.bootstrap.servers=b:1,A:1": "[b:1] false <nil>",
 		"controller.quorum.bootstrap.servers=a:2,b:1": "[a:2 b:1] false <nil>",
-		"controller.quorum.bootstrap.servers=a:1,a:1": "names none",
+		"controller.quorum.bootstrap.servers=a:1,a:1": "[] true <nil>",
 		"controller.quorum.auto.join.enable=false":    "only one of them would vote",
 	} {
 		others, isFirst, err := OtherControllers(joiningController(t, line))

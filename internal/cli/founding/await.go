@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -47,6 +48,10 @@ func Await(world env.Env, cfg *config.Node, signals <-chan os.Signal) (os.Signal
 	}
 	if !isFirst { // the file was edited after the format
 		return nil, dirs.Decide(fsys, cfg, false)
+	}
+	if len(others) == 0 {
+		return nil, errors.New("this node has yet to ask the other controllers whether its cluster exists, " +
+			"but controller.quorum.bootstrap.servers no longer names them; list them there again")
 	}
 	a, err := newAsker(cfg, dirs.ClusterID, others)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
 // Format formats the empty directories of a node, which then joins its cluster or founds it. outlook tells the user which.
@@ -26,17 +27,44 @@ func Format(o format.Options) (res *format.Result, outlook string, err error) {
 	}
 	o.NoInitialControllers = true
 	if slices.Contains(empty, o.Config.MetadataLogDir) {
-		all, err := askOnce(o, others)
-		if err != nil {
+		if outlook, err = decide(world, &o, others, isFirst); err != nil {
 			return &format.Result{}, "", err
 		}
-		o.Undecided = isFirst && all.witness() == "" && !format.HasData(world.FS(), o.Config)
-		o.Standalone = o.Undecided && all.allowFounding() // so that Kafka can start on the directory too
-		o.NoInitialControllers = !o.Standalone
-		outlook = describe(o, isFirst, all)
 	}
 	res, err = format.Format(world.FS(), world.Rand(), o)
 	return res, outlook, err
+}
+
+// decide sets how a node without a metadata log is formatted.
+func decide(world *real.Env, o *format.Options, others []string, isFirst bool) (outlook string, err error) {
+	hasData := format.HasData(world.FS(), o.Config)
+	if isFirst && len(others) == 0 {
+		if hasData {
+			return "", fmt.Errorf("the only controller has partitions, but no metadata log in %s; mount that directory, or restore it from a copy. "+
+				"Nothing was formatted", o.Config.MetadataLogDir)
+		}
+		o.Standalone, o.NoInitialControllers = true, false
+		return "This node is the only controller, so it founds the cluster.\n", nil
+	}
+	all, err := askOnce(*o, others)
+	if err != nil {
+		return "", err
+	}
+	if o.Config.HasRole(config.RoleController) && !format.NamesItself(o.Config) && all.witness() == "" && !hasData {
+		return "", errNobodyFounds(o.Config)
+	}
+	o.Undecided = isFirst && all.witness() == "" && !hasData
+	o.Standalone = o.Undecided && all.allowFounding() // so that Kafka can start on the directory too
+	o.NoInitialControllers = !o.Standalone
+	return describe(*o, isFirst, all), nil
+}
+
+// errNobodyFounds is for settings that all controllers of a new cluster may share, so that each would wait for another.
+func errNobodyFounds(cfg *config.Node) error {
+	own := voterset.ControllerEndpoints(cfg)[0]
+	return fmt.Errorf("no other controller knows the cluster, and controller.quorum.bootstrap.servers lacks this one's address, %s, so none "+
+		"might ever found it. Put the controller listener into advertised.listeners, and spell its address the same in both settings. "+
+		"To join a cluster that is down, use --no-initial-controllers. Nothing was formatted", config.HostPort{Host: own.Host, Port: int(own.Port)})
 }
 
 func emptyDirectories(world *real.Env, o format.Options) ([]string, error) {

@@ -2,11 +2,15 @@ package founding
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -73,5 +77,46 @@ func TestMounts(t *testing.T) {
 	}
 	if got := m.Point(root+"/up/data") + " " + m.Point(root+"/upper"); got != root+"/up /" {
 		t.Errorf("mount points: %s", got)
+	}
+}
+
+func TestWhatAControllerDoesThatNobodyAnswers(t *testing.T) {
+	addrs, err := real.FreeAddrs(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, other := addrs[0], addrs[1]
+	for name, c := range map[string]struct {
+		servers, partition, want string
+		isFormatted              bool
+	}{
+		"the only one":             {own, "", "is the only controller, so it founds", true},
+		"the only one, with data":  {own, "orders-0", "has partitions, but no metadata log", false},
+		"the first":                {own + "," + other, "", "founds the cluster once all other controllers run", true},
+		"the second":               {other + "," + own, "", "joins the cluster, which " + other, true},
+		"one that is not listed":   {other, "", "lacks this one's address, " + own, false},
+		"one of another spelling":  {strings.Replace(own, "127.0.0.1", "localhost", 1) + "," + other, "", "spell its address the same", false},
+		"not listed, but has data": {other, "orders-0", "joins the cluster", true},
+	} {
+		data, meta := t.TempDir(), t.TempDir()
+		text := "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.auto.join.enable=true\n" +
+			"listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://" + own + "\ncontroller.quorum.bootstrap.servers=" + c.servers +
+			"\nlog.dirs=" + data + "\nmetadata.log.dir=" + meta
+		cfg, err := config.Load("server.properties", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		const clusterID = "b3R0bGEtY29tcG9zZS0wMQ"
+		if c.partition != "" {
+			properties := "version=1\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAABAQ\ncluster.id=" + clusterID
+			if err := errors.Join(os.Mkdir(filepath.Join(data, c.partition), 0o700), os.WriteFile(filepath.Join(data, "meta.properties"), []byte(properties), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, outlook, err := Format(format.Options{Config: cfg, ClusterID: clusterID})
+		_, errStat := os.Stat(filepath.Join(meta, "meta.properties"))
+		if got := fmt.Sprint(outlook, err); !strings.Contains(got, c.want) || (errStat == nil) != c.isFormatted {
+			t.Errorf("%s: formatted is %t after: %s", name, errStat == nil, got)
+		}
 	}
 }

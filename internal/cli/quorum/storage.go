@@ -63,8 +63,8 @@ func newStorageFormat(s *command.Streams) *cobra.Command {
 
 With --found-or-join, all nodes take the same command, in any order, and again after a disk was replaced. The first of
 controller.quorum.bootstrap.servers founds the cluster once all the others run and none has seen an election. It joins if any has.
-If some do not answer yet, the command names them and returns, and the server waits for them. All other nodes join. The command leaves
-formatted directories alone, and refuses one whose disk is in /etc/fstab but is not mounted.`,
+If some do not answer yet, the command names them and returns, and the server waits for them. All other nodes join. A controller that
+names only itself founds at once. The command leaves formatted directories alone, and refuses one whose disk is in /etc/fstab but is not mounted.`,
 		Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return storageFormat(s, cmd) },
 	}

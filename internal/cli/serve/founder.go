@@ -5,25 +5,65 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/cli/founding"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// selfFormatOptions decides how a node without a configuration file formats its empty directories. A
-// controller founds a quorum only if its configuration names no controller but itself: a second
+// formatSelf formats the empty directories of a node without a configuration file, and returns its cluster's id.
+func formatSelf(e *real.Env, cfg *config.Node, s settings, log *slog.Logger) (clusterID string, _ error) {
+	hostname, _ := os.Hostname() // without one, fewer addresses count as the node's own
+	o, err := selfFormatOptions(cfg, s, s.formatClusterID(), hostname)
+	if err != nil {
+		return "", err
+	}
+	if asksOtherControllers(cfg, s) {
+		_, outlook, err := founding.Format(o)
+		if err == nil {
+			log.Info("Asked the other controllers whether the cluster exists", "result", strings.Join(strings.Fields(outlook), " "))
+		}
+		return o.ClusterID, err
+	}
+	o.Now = e.Now()
+	if o.ClusterID == "" {
+		o.ClusterID = uuid.Draw(e.Rand().Read).String()
+	}
+	if o.Standalone && cfg.Bool("controller.quorum.auto.join.enable") {
+		log.Warn("This node founds a quorum whenever its volume is empty and no other node reaches it; " +
+			"list all controllers in controller.quorum.bootstrap.servers")
+	}
+	_, err = format.Format(e.FS(), e.Rand(), o)
+	return o.ClusterID, err
+}
+
+// asksOtherControllers reports whether a controller names itself and others, and so follows the rule of --found-or-join.
+func asksOtherControllers(cfg *config.Node, s settings) bool {
+	if !cfg.HasRole(config.RoleController) || s.initialControllers != "" || !format.NamesItself(cfg) {
+		return false
+	}
+	others, _, err := format.OtherControllers(cfg)
+	return err == nil && len(others) > 0
+}
+
+// selfFormatOptions decides how a node without a configuration file formats its empty directories. Without asking the
+// others, a controller founds a quorum only if its configuration names no controller but itself: a second
 // founder would accept writes for the same cluster. An empty ClusterID in the result asks for a new one.
 func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string) (format.Options, error) {
 	o := format.Options{Config: cfg, ClusterID: clusterID, Scram: s.scram}
 	servers := cfg.QuorumBootstrapServer
 	founder := false
 	switch {
-	case !cfg.HasRole(config.RoleController):
+	case !cfg.HasRole(config.RoleController), asksOtherControllers(cfg, s):
 	case s.initialControllers != "":
 		o.InitialControllers = s.initialControllers
 	case len(cfg.QuorumVoters) > 0:
@@ -37,9 +77,8 @@ func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string)
 		o.NoInitialControllers = true
 	default:
 		return o, fmt.Errorf("controller.quorum.bootstrap.servers=%v does not tell whether this controller founds a quorum or joins one: "+
-			"for a new cluster, set KAFKA_INITIAL_CONTROLLERS=id@host:port:directory-id,... on all controllers; to join one, put "+
-			"the controller listener into advertised.listeners and name only other nodes as bootstrap servers; or run "+
-			"ottla storage format with --standalone, --initial-controllers or --no-initial-controllers", servers)
+			"list all controllers there, put this one's listener into advertised.listeners with the same spelling, "+
+			"and set controller.quorum.auto.join.enable=true", servers)
 	}
 	if !founder && clusterID == "" {
 		return o, errors.New("this node has a cluster to join: set CLUSTER_ID in the environment of all nodes to the same id; " +

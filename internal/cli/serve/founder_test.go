@@ -15,6 +15,8 @@ import (
 func TestOnlyAControllerThatNamesItselfFoundsAQuorum(t *testing.T) {
 	const (
 		founds, joins = "standalone=true joins=false <nil>", "standalone=false joins=true <nil>"
+		asks          = "standalone=false joins=false <nil>"
+		autoJoin      = " controller.quorum.auto.join.enable=true"
 		servers       = " controller.quorum.bootstrap.servers="
 		otherPorts    = "listeners=PLAINTEXT://localhost:19092,CONTROLLER://localhost:19093"
 		wildcard      = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"
@@ -34,7 +36,11 @@ func TestOnlyAControllerThatNamesItselfFoundsAQuorum(t *testing.T) {
 		{otherPorts + " node.id=2", "id", joins},
 		{named + servers + "c1:9093", "", "set CLUSTER_ID"},
 		{wildcard + servers + "c1:9093", "id", "does not tell"},
-		{named + servers + "c1:9093,c2:9093", "id", "does not tell"},
+		{named + servers + "c1:9093,c2:9093", "id", "auto.join.enable=true"},
+		{wildcard + autoJoin + servers + "c1:9093,c2:9093", "id", "into advertised.listeners"},
+		{named + autoJoin + servers + "c1:9093,c2:9093", "id", asks},
+		{named + autoJoin + servers + "c1:9093,c2:9093", "", "set CLUSTER_ID"},
+		{named + autoJoin + servers + "c1:9093,c3:9093", "id", joins},
 	} {
 		s := settings{text: []byte(defaultProperties)}
 		for o := range strings.FieldsSeq(c.overrides) {

@@ -21,13 +21,11 @@ import (
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/logging/logattr"
 	"github.com/ottla-io/ottla/internal/node"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/monitor"
 	"github.com/ottla-io/ottla/internal/strimzi"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // defaultDir is where a server without a configuration keeps its data.
@@ -396,21 +394,9 @@ func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger)
 	if err := node.Check(e, cfg); err != nil {
 		return err // before there is a folder
 	}
-	hostname, _ := os.Hostname() // without one, fewer addresses count as the node's own
-	o, err := selfFormatOptions(cfg, s, s.formatClusterID(), hostname)
-	if err != nil {
-		return err
+	clusterID, err := formatSelf(e, cfg, s, log)
+	if err == nil {
+		log.Info("Formatted storage for a new node", "dirs", logattr.List(dirs), "cluster", clusterID)
 	}
-	if o.Now = e.Now(); o.ClusterID == "" {
-		o.ClusterID = uuid.Draw(e.Rand().Read).String()
-	}
-	if _, err := format.Format(e.FS(), e.Rand(), o); err != nil {
-		return err
-	}
-	log.Info("Formatted storage for a new node", "dirs", logattr.List(dirs), "cluster", o.ClusterID)
-	if o.Standalone && cfg.Bool("controller.quorum.auto.join.enable") {
-		log.Warn("This node founds a quorum whenever its volume is empty and no other node reaches it; " +
-			"set KAFKA_INITIAL_CONTROLLERS for a new cluster, and list all controllers in controller.quorum.bootstrap.servers")
-	}
-	return nil
+	return err
 }

@@ -51,12 +51,11 @@ func (in *installation) planDisks(cfg *config.Node) error {
 			in.report("%s is empty, so it gets formatted for the existing cluster.", dir)
 		}
 	}
-	in.receipt.IsOnlyController = cfg.HasRole(config.RoleController) && len(cfg.QuorumBootstrapServer) == 1
 	switch {
 	case isEmptyNode && wasFormatted:
 		err = in.checkRejoin(cfg)
 	case isEmptyNode:
-		err = in.checkFoundingAlone()
+		err = in.checkFoundingAlone(cfg)
 	}
 	if err != nil {
 		return err
@@ -69,6 +68,10 @@ func (in *installation) planDisks(cfg *config.Node) error {
 		in.receipt.Mounts[dir] = mounts.Point(dir)
 	}
 	return nil
+}
+
+func isOnlyController(cfg *config.Node) bool {
+	return cfg.HasRole(config.RoleController) && len(cfg.QuorumBootstrapServer) == 1
 }
 
 func dataDirs(cfg *config.Node) []string {
@@ -92,7 +95,7 @@ func (in *installation) checkReplaced(mounts *founding.Mounts, dir string) error
 
 // checkRejoin is for a host that has lost its metadata, and so can only join.
 func (in *installation) checkRejoin(cfg *config.Node) error {
-	if in.receipt.IsOnlyController {
+	if isOnlyController(cfg) {
 		return fmt.Errorf("the only controller has lost its metadata, so there is no cluster to join. Restore %s from a copy. "+
 			"To start an empty cluster instead, stop and empty any other broker, remove %s, and run this command again. Nothing was changed",
 			cfg.MetadataLogDir, in.installed(formattedFile))
@@ -102,9 +105,9 @@ func (in *installation) checkRejoin(cfg *config.Node) error {
 }
 
 // checkFoundingAlone keeps a new machine from founding a cluster that has grown from a single node again.
-func (in *installation) checkFoundingAlone() error {
+func (in *installation) checkFoundingAlone(cfg *config.Node) error {
 	mark := filepath.Join(in.from, grownFile)
-	if !in.receipt.IsOnlyController || !exists(mark) {
+	if !isOnlyController(cfg) || !exists(mark) {
 		return nil
 	}
 	return fmt.Errorf("%s names no other controller, so this host would found an empty cluster beside the hosts that were added to it. "+

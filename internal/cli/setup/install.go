@@ -40,8 +40,6 @@ type receipt struct {
 	Settings string `json:"settings"`
 	// Mounts has the mount point under which each data directory was.
 	Mounts map[string]string `json:"mounts"`
-	// IsOnlyController tells install.sh that the settings name no controller to ask.
-	IsOnlyController bool `json:"onlyController"`
 }
 
 // installation is one run of install-files.

@@ -159,9 +159,6 @@ func TestAGrownSingleNodeFoundsNoClusterAlone(t *testing.T) {
 	m.refuses("127.0.0.1", "would found an empty cluster", "--new-disk")
 	check(t, os.Remove(m.source(grownFile)))
 	m.install()
-	if receipt := read(t, m.file(receiptFile)); !strings.Contains(receipt, `"onlyController": true`) {
-		t.Errorf("install.sh would not found the cluster: %s", receipt)
-	}
 }
 
 func TestThePackagesSampleIsNoEdit(t *testing.T) {

@@ -58,10 +58,6 @@ dir=$(cd "$dir" && pwd -P) # is_running needs one spelling
 format() { $as_node ottla storage format --config "$dir/server.properties" --cluster-id={{.ClusterID}} "$@"; }
 if [ -e "$dir/formatted" ]; then
 	format --no-initial-controllers --ignore-formatted >/dev/null
-{{- if and .IsSingle .IsController}}
-elif grep -q '"onlyController": true' "$dir/installed.json"; then # server.properties may have got further ones
-	format --standalone --ignore-formatted >/dev/null
-{{- end}}
 else
 	outlook=$(format --found-or-join)
 	echo "$outlook" | grep -v '^No answer' # the last step asks again
