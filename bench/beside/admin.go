@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -44,6 +45,18 @@ func Metadata(ctx context.Context, via kmsg.Requestor, topics ...string) (*kmsg.
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t})
 	}
 	return req.RequestWith(ctx, via)
+}
+
+// IsInSync reports whether all partitions of the topics have a leader, and all their replicas in the ISR.
+func IsInSync(ctx context.Context, via kmsg.Requestor, topics ...string) bool {
+	md, err := Metadata(ctx, via, topics...)
+	if err != nil {
+		return false
+	}
+	lacksReplica := func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 || len(p.ISR) < len(p.Replicas) }
+	return !slices.ContainsFunc(md.Topics, func(t kmsg.MetadataResponseTopic) bool {
+		return t.ErrorCode != 0 || slices.ContainsFunc(t.Partitions, lacksReplica)
+	})
 }
 
 // Topic describes a topic to create.

@@ -76,6 +76,9 @@ func (k *Kind) Variant(name string, settings ...string) *Kind {
 	return &variant
 }
 
+// IsKafka reports whether the kind is Apache Kafka, or a variant of it.
+func (k *Kind) IsKafka() bool { return k.topics[0] == "java" }
+
 // Topics returns a run of the kind's topics tool.
 func (k *Kind) Topics(args ...string) *exec.Cmd {
 	return exec.Command(k.topics[0], slices.Concat(k.topics[1:], args)...)

@@ -15,11 +15,10 @@ type WarmMemory struct {
 	due, released int // bytes
 }
 
-const releaseBytes = 16 << 20
+const releaseBytes, headStart = 16 << 20, 64 << 20
 
 // NewWarmMemory touches so many MB. Where that fails, it holds nothing.
 func NewWarmMemory(megabytes int) *WarmMemory {
-	const headStart = 64 << 20
 	all, err := unix.Mmap(-1, 0, megabytes<<20+headStart, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return &WarmMemory{}
@@ -39,6 +38,15 @@ func (w *WarmMemory) Release(bytes int) {
 		_ = unix.Madvise(w.all[w.released:end], unix.MADV_DONTNEED)
 		w.released = end
 	}
+}
+
+// Refill touches again what has been released.
+func (w *WarmMemory) Refill() {
+	w.mu.Lock()
+	populate(w.all[:w.released])
+	w.due, w.released = 0, 0
+	w.mu.Unlock()
+	w.Release(headStart)
 }
 
 // Close frees the rest.

@@ -77,7 +77,7 @@ func (d *Disk) serve(listener int) {
 		due time.Time
 	}
 	var waiting []call // sorted by due
-	var busyUntil time.Time
+	var busyUntil, nextFsync time.Time
 	for {
 		var timeout *unix.Timespec
 		if len(waiting) > 0 {
@@ -90,12 +90,14 @@ func (d *Disk) serve(listener int) {
 		// Both ioctls fail if the calling process has been killed meanwhile.
 		if n := new(notification); fds[0].Revents != 0 && ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(n)) {
 			duration := time.Duration(d.fsync.Load())
-			c := call{response{id: n.id}, time.Now().Add(duration)}
+			c := call{response: response{id: n.id}}
 			isWrite := n.call == unix.SYS_WRITE || n.call == unix.SYS_PWRITE64
 			if isWrite {
 				c.due = d.endOfWrite(n, &busyUntil)
+			} else {
+				c.due = d.beginFsync(&nextFsync).Add(duration)
 			}
-			if duration == 0 || isWrite {
+			if duration == 0 || isWrite || d.Flushes {
 				c.flags = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 			}
 			i, _ := slices.BinarySearchFunc(waiting, c.due, func(w call, due time.Time) int { return w.due.Compare(due) })
@@ -105,6 +107,20 @@ func (d *Disk) serve(listener int) {
 			ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&waiting[0].response))
 		}
 	}
+}
+
+// beginFsync counts an fsync, and returns when its turn comes.
+func (d *Disk) beginFsync(next *time.Time) time.Time {
+	d.fsyncs.Add(1)
+	turn := time.Now()
+	if d.FsyncRate == 0 {
+		return turn
+	}
+	if next.After(turn) {
+		turn = *next
+	}
+	*next = turn.Add(time.Second / time.Duration(d.FsyncRate))
+	return turn
 }
 
 // endOfWrite returns when a write may proceed. Writes to segments take turns.
