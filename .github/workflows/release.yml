@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         steps:
-          - upgrade recipes thorough coverage
+          - upgrade power recipes thorough coverage
           - interop applications security mirror
           - conformance migrations
           - suites
