@@ -2,11 +2,11 @@
 // and connections that come and go, and with controller failovers. It fails if a record is lost, or if
 // a node's heap, goroutines or file descriptors do not return to their level.
 //
-// It is a check, which .ci/search runs. Three controllers and four brokers have TLS, the balancer, a
-// mirror and a backup. Each round creates a topic, freezes the active controller, waits for a move,
-// reads the topic in a new group, and deletes both. A producer writes throughout. The source, the
-// mirror and a restore must then have each of its records. Each node must be within 4 MiB of live heap,
-// 25 goroutines and 25 file descriptors of its level after four rounds.
+// It is a check, which .ci/search runs. Three controllers and four brokers have TLS, the fsyncs of
+// ottla init, the balancer, a mirror and a backup. Each round creates a topic, freezes the active
+// controller, waits for a move, reads the topic in a new group, and deletes both. A producer writes
+// throughout. The source, the mirror and a restore must then have each of its records. Each node must be
+// within 4 MiB of live heap, 25 goroutines and 25 file descriptors of its level after four rounds.
 package main
 
 import (
@@ -88,12 +88,16 @@ func (r *run) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	r.source = beside.Cluster{Dir: r.dir, Kind: r.ottla.Variant("source"), Settings: []string{
+	fsyncs, err := r.ottla.InitFsyncs(r.dir)
+	if err != nil {
+		return err
+	}
+	r.source = beside.Cluster{Dir: r.dir, Kind: r.ottla.Variant("source", fsyncs...), Settings: []string{
 		"min.insync.replicas=2", "offsets.topic.num.partitions=4", "group.initial.rebalance.delay.ms=0", "log.segment.delete.delay.ms=100",
 		"ottla.balancer.enable=true", "ottla.balancer.interval.ms=200", "ottla.balancer.max.disk.percent=100",
 		"producer.id.expiration.ms=60000", "producer.id.expiration.check.interval.ms=10000",
 	}}
-	r.destination = beside.Cluster{Dir: r.dir, Kind: r.ottla.Variant("destination"), Settings: []string{"offsets.topic.replication.factor=1"}}
+	r.destination = beside.Cluster{Dir: r.dir, Kind: r.ottla.Variant("destination", fsyncs...), Settings: []string{"offsets.topic.replication.factor=1"}}
 	r.destination.Kind.Cluster = "AAAAAAAAAAAAAAAAAAAAAg"
 	clientFile, err := r.source.UseTLS()
 	if err == nil {

@@ -32,6 +32,7 @@ var troubles = []trouble{
 	{name: "none", about: "an idle cluster"},
 	{name: "busy", about: "500 consumers use up the cores", begin: busyCores, settles: 2 * time.Second},
 	{name: "small", about: "the leader has one core, and a GOMEMLIMIT of 768 MiB or a heap of 576", arrange: smallNode},
+	{name: "durable", about: "the nodes fsync each write, with the settings of ottla init", arrange: fsyncEachWrite},
 	{name: "slow-fsync", about: "an fsync takes 40 ms", begin: slowFsyncs},
 	{
 		name: "replay-ext4", about: "200 consumers read old records from a slow disk with ext4",
@@ -76,6 +77,16 @@ func smallNode(c *cluster) error {
 	m.Kind = c.Kind.Variant(c.Kind.Name)
 	m.Kind.Heap = "576m"
 	return nil
+}
+
+func fsyncEachWrite(c *cluster) error {
+	fsyncs, err := c.build.ottla.InitFsyncs(memoryDir)
+	for id, m := range c.members {
+		if id != archive {
+			m.Settings = append(m.Settings, fsyncs...)
+		}
+	}
+	return err
 }
 
 func slowFsyncs(_ context.Context, c *cluster) error {

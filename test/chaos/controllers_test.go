@@ -62,7 +62,12 @@ func newWorld(t *testing.T) *world {
 			kinds[i] = java
 		}
 	}
-	w.Quorum, err = beside.NewQuorum(dir, kinds, addrs, "log.segment.delete.delay.ms=1000", "metadata.log.max.record.bytes.between.snapshots=100000")
+	fsyncs, err := ottla.InitFsyncs(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Quorum, err = beside.NewQuorum(dir, kinds, addrs,
+		append(fsyncs, "log.segment.delete.delay.ms=1000", "metadata.log.max.record.bytes.between.snapshots=100000")...)
 	if err != nil {
 		t.Fatal(err)
 	}

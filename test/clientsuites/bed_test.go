@@ -108,6 +108,15 @@ var saslSettings = []string{
 	"listener.name.sasl.oauthbearer.sasl.jaas.config=" + loginModules + `oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="admin";`,
 }
 
+// useFsyncs gives Ottla's nodes the fsyncs of ottla init.
+func (b *bed) useFsyncs() {
+	if kind := b.cluster.Kind; !kind.IsKafka() {
+		fsyncs, err := kind.InitFsyncs(b.cluster.Dir)
+		b.must(err)
+		b.cluster.Kind = kind.Variant(kind.Name, fsyncs...)
+	}
+}
+
 // launch starts the cluster, and returns when all brokers serve clients.
 func (b *bed) launch(members []beside.Member, settings ...string) {
 	b.cluster.Settings = settings

@@ -12,6 +12,7 @@ import (
 
 // franzGo runs the tests of the package kgo. Its unit tests cannot be told from the others, so they run too.
 func franzGo(b *bed) runner {
+	b.useFsyncs()
 	b.launch(append(brokersWithSASL(), beside.Member{ID: 101, Controller: beside.FreePort}), append(saslSettings,
 		"group.share.delivery.count.limit=10", // as in its own CI: TestShareGroupETL can release a record five times
 		"group.consumer.min.heartbeat.interval.ms=1000", "group.consumer.heartbeat.interval.ms=1000")...)

@@ -4,9 +4,11 @@ package cluster
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
@@ -17,7 +19,17 @@ func TestRollingUpgrade(t *testing.T) {
 	if earlier == "" {
 		t.Skip("set OTTLA_EARLIER to the binary of an earlier version")
 	}
-	nodes := servertest.Combined(t, 3, append([]string{"log.cleaner.backoff.ms=100", "log.initial.task.delay.ms=100"}, settings...)...)
+	fsyncs, err := beside.OttlaBinary(servertest.Binary(t)).InitFsyncs(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Run("without fsyncs", func(t *testing.T) { upgradeAndGoBack(t, earlier, nil) })
+	t.Run("with the fsyncs of ottla init", func(t *testing.T) { upgradeAndGoBack(t, earlier, fsyncs) })
+}
+
+func upgradeAndGoBack(t *testing.T, earlier string, fsyncs []string) {
+	quickCleaner := []string{"log.cleaner.backoff.ms=100", "log.initial.task.delay.ms=100"}
+	nodes := servertest.Combined(t, 3, slices.Concat(quickCleaner, settings, fsyncs)...)
 	for _, n := range nodes {
 		n.Program = earlier
 	}
