@@ -52,7 +52,8 @@ transactions forceTerminateTransaction --transactionalId x
 ~ transactions list
 `
 
-// withoutMembers follows when the members have left.
+// withoutMembers follows when the members have left. It lacks what streams-groups of Kafka 4.4.0 cannot do: describe
+// a stopped application's offsets, and reset a partition without a commit. test/applications has those.
 const withoutMembers = `
 consumer-groups --reset-offsets --group c --topic t --by-duration PT1H --execute
 consumer-groups --reset-offsets --group c --from-file FILES/plan.csv --execute
@@ -67,9 +68,7 @@ share-groups --describe --group s
 share-groups --delete --group s
 streams-groups --reset-offsets --group app --input-topic t --to-offset 1 --execute
 streams-groups --reset-offsets --group app --all-input-topics --shift-by 1 --dry-run
-streams-groups --describe --group app --verbose
 streams-groups --delete-offsets --group app --input-topic t
-streams-groups --reset-offsets --group app --input-topic t --to-earliest --dry-run
 streams-groups --delete --group app
 groups --list
 `
