@@ -102,7 +102,11 @@ func (p *jobPartition) finish(offset int64) {
 	delete(p.open, offset)
 }
 
+// configure gives half of the groups a dead-letter topic of their own.
 func (q *jobQueue) configure(a *Actor) {
+	if q.Workload.Chance(0.5) {
+		return
+	}
 	q.create(a, letterTopic, 1, protocol.CreateTopicsRequestCreatableTopicConfig{Name: "errors.deadletterqueue.group.enable", Value: new("true")})
 	_, err := Retry(a, a.Leader(WorkloadTopic, 0), 1, &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
 		ResourceType: groupConfig, ResourceName: queueGroup,
