@@ -77,13 +77,39 @@ func (c *cluster) close() {
 func (c *cluster) createTopic(ctx context.Context, partitions int) error {
 	c.topics++
 	c.topic = fmt.Sprint(topicPrefix, c.topics)
-	if err := (beside.Topic{Name: c.topic, Partitions: partitions, Replicas: 3}).Create(ctx, c.admin); err != nil {
+	const mostAtOnce = 9000 // a controller refuses a request that makes over 10,000 records
+	if err := (beside.Topic{Name: c.topic, Partitions: min(partitions, mostAtOnce), Replicas: 3}).Create(ctx, c.admin); err != nil {
+		return err
+	}
+	if partitions > mostAtOnce {
+		admin := kadm.NewClient(c.admin)
+		admin.SetTimeoutMillis(120_000)
+		grown, err := admin.UpdatePartitions(ctx, partitions, c.topic)
+		if err := errors.Join(err, grown.Error()); err != nil {
+			return fmt.Errorf("add partitions to %s: %w", c.topic, err)
+		}
+	}
+	if err := c.awaitPartitions(ctx, partitions); err != nil {
 		return err
 	}
 	if err := c.writeToAll(ctx, partitions); err != nil {
 		return err
 	}
 	return c.awaitReplicas(ctx)
+}
+
+// awaitPartitions waits until every broker knows the topic's size. A producer fails a record for a later partition.
+func (c *cluster) awaitPartitions(ctx context.Context, partitions int) error {
+	for _, broker := range c.admin.SeedBrokers() {
+		err := beside.Until(ctx, "the partitions of "+c.topic, 100*time.Millisecond, func() bool {
+			md, err := beside.Metadata(ctx, broker, c.topic)
+			return err == nil && len(md.Topics[0].Partitions) == partitions
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeToAll writes one record to each partition, with a new client.
