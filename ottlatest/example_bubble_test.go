@@ -123,7 +123,7 @@ func TestExampleExpiredTransaction(t *testing.T) {
 
 		wantValues(t, c.Records("orders"), "tea")
 		err := client.EndTransaction(t.Context(), kgo.TryCommit)
-		if !errors.Is(err, kerr.InvalidTxnState) {
+		if !errors.Is(err, kerr.ProducerFenced) {
 			t.Errorf("the late commit returned %v", err)
 		}
 	})

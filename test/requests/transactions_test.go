@@ -203,6 +203,7 @@ func explicitTransactionStory(s *transcript, topic uuid.UUID, v int16) {
 // implicitTransactionStory is a client of transaction version 2.
 func implicitTransactionStory(s *transcript, topic uuid.UUID) {
 	p := s.newProducer("implicit", 5, 60_000)
+	p.end("without a transaction", 5, true)
 	p.end("without a transaction", 5, false)
 	for v := int16(5); v <= 6; v++ {
 		commit, old := v == 6, p.epoch
@@ -222,6 +223,7 @@ func implicitTransactionStory(s *transcript, topic uuid.UUID) {
 		p.withEpoch(old).write("late", 12, 0, 1)
 		p.withEpoch(old).write("late, to another partition", 12, 1, 0)
 		p.withEpoch(old).commitOffset("late", v, topic)
+		p.end("empty", 5, true)
 		s.visible()
 	}
 	var pipelined []byte

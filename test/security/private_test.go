@@ -72,6 +72,7 @@ var privateTrials = map[int]trial{
 	20372: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Health: protocol.BrokerHealth{SlowCheckpoint: time.Second}}),
 
 	10405: nil, // only in a remote segment's metadata
+	20328: nil, // only in a record of __consumer_offsets
 	20370: nil, // only in a metadata record
 }
 

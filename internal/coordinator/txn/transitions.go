@@ -134,11 +134,14 @@ func (t transaction) endV2(in input, p Producer, commit bool) (*transaction, err
 		return nil, err
 	case t.status == ongoing:
 		return t.prepare(in, commit, version2)
+	case commit:
+		// The commit may have overtaken its records, so it must not succeed. But a deposed coordinator sees no
+		// transaction either. It cannot commit this write, so its client goes to the new one.
+		return &t, kerr.InvalidTxnState
 	}
-	// The client cannot know whether a partition was added, so it may end an empty transaction. A deposed
-	// coordinator also sees an empty one. It cannot commit this write, so the client finds the new coordinator.
+	// The client cannot know whether a partition was added, so it may abort an empty transaction.
 	t.startMs = in.nowMs
-	return t.prepare(in, commit, version2)
+	return t.prepare(in, false, version2)
 }
 
 // repeatedEnd is the response to an EndTxn that finds no ongoing transaction.

@@ -91,7 +91,7 @@ func TestTransitions(t *testing.T) {
 		{"v1 aborts what was committed", stateOf(prepareCommit, 5), endV1(7, 5, abort), wrongState},
 
 		{"v2 commits", stateOf(ongoing, 5), endV2(7, 5, commit), "PrepareCommit {7 6} previous=7 last=5 start=1 timeout=10 v2 [{t 0}] NONE"},
-		{"v2 commits nothing", stateOf(completeCommit, 5), endV2(7, 5, commit), "PrepareCommit {7 6} previous=7 last=5 start=99 timeout=10 v2 [] NONE"},
+		{"v2 commits nothing", stateOf(completeCommit, 5), endV2(7, 5, commit), "CompleteCommit {7 5} previous=7 last=-1 start=1 timeout=10 v2 [] " + wrongState},
 		{"v2 aborts nothing", stateOf(completeCommit, 5), endV2(7, 5, abort), "PrepareAbort {7 6} previous=7 last=5 start=99 timeout=10 v2 [] NONE"},
 		{"v2 retries", stateOf(completeCommit, 5), endV2(7, 4, commit), "NONE"},
 		{"v2 retries before the markers", stateOf(prepareCommit, 5), endV2(7, 4, commit), concurrent},
