@@ -24,7 +24,11 @@ import (
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
-const franzGo, java, librdkafka = "franz-go", "java", "librdkafka"
+const (
+	franzGo    = "franz-go"
+	java       = "java"
+	librdkafka = "librdkafka"
+)
 
 const valueBytes = 1000
 

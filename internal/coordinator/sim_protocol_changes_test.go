@@ -165,8 +165,12 @@ func (m *mixedMember) restart(isClassic bool) {
 }
 
 func (m *mixedMember) startOver() {
-	m.epoch, m.target, m.owned = 0, nil, nil
-	m.id, m.mustJoin, m.assignedFor = "", true, 0
+	m.epoch = 0
+	m.target = nil
+	m.owned = nil
+	m.id = ""
+	m.mustJoin = true
+	m.assignedFor = 0
 }
 
 func (m *mixedMember) receive(assigned []topicPartition, sent time.Duration) {
@@ -227,7 +231,9 @@ func (m *mixedMember) classicStep() {
 	case errors.Is(err, kerr.UnknownMemberId), errors.Is(err, kerr.FencedInstanceId):
 		m.startOver()
 	case errors.Is(err, kerr.IllegalGeneration):
-		m.target, m.owned, m.mustJoin = nil, nil, true
+		m.target = nil
+		m.owned = nil
+		m.mustJoin = true
 	case errors.Is(err, kerr.RebalanceInProgress):
 		m.mustJoin = true
 	case kerr.Retriable(err):
@@ -271,7 +277,9 @@ func (m *mixedMember) joinAndSync() error {
 	if err != nil {
 		return err
 	}
-	m.id, m.epoch, m.assignedFor = joined.MemberId, joined.GenerationId, 0
+	m.id = joined.MemberId
+	m.epoch = joined.GenerationId
+	m.assignedFor = 0
 	req := &protocol.SyncGroupRequest{GroupId: m.group.id, MemberId: m.id, GroupInstanceId: &m.Name, GenerationId: m.epoch}
 	req.ProtocolType, req.ProtocolName = joined.ProtocolType, joined.ProtocolName
 	if joined.Leader == m.id {

@@ -306,7 +306,9 @@ func (w *queueWorker) run() {
 
 func (w *queueWorker) restart() {
 	w.incarnation++
-	w.epoch, w.nextBeat, w.assigned = 0, 0, nil
+	w.epoch = 0
+	w.nextBeat = 0
+	w.assigned = nil
 	w.sessions, w.passedOver = map[int32]*workerSession{}, map[*jobPartition]int{}
 }
 
@@ -395,7 +397,9 @@ func (w *queueWorker) send(broker int32, req *protocol.ShareFetchRequest) *proto
 	if s == nil {
 		return nil
 	}
-	req.GroupId, req.MemberId, req.ShareSessionEpoch = new(queueGroup), w.memberID(), s.epoch
+	req.GroupId = new(queueGroup)
+	req.MemberId = w.memberID()
+	req.ShareSessionEpoch = s.epoch
 	resp, ok := Call[*protocol.ShareFetchResponse](w.Actor, w.Broker(broker), 2, req)
 	s.epoch++
 	if !ok || resp.ErrorCode != kerr.None {

@@ -27,7 +27,8 @@ func TestAStaticVoterDoesNotStartWithoutItsVoters(t *testing.T) {
 	c.tune = nil
 	voter.kill()
 	voter.restart()
-	if run(time.Second, nil); voter.q == nil || !voter.q.isVoter() {
+	run(time.Second, nil)
+	if voter.q == nil || !voter.q.isVoter() {
 		t.Errorf("with its earlier settings it does not vote: %q", failures)
 	}
 }
@@ -40,7 +41,9 @@ func TestAControllerIsJoiningUntilItsVoterSetIsCommitted(t *testing.T) {
 		for _, p := range c.peers {
 			p.start()
 		}
-		founder, broker, standby := c.peers[0], c.peers[1], c.peers[2]
+		founder := c.peers[0]
+		broker := c.peers[1]
+		standby := c.peers[2]
 		hasFetched := func() bool { return standby.q != nil && standby.q.HighWatermark() > 0 }
 		if !c.world.RunUntil(time.Minute, hasFetched) || standby.q.IsJoining() != autoJoins {
 			t.Fatalf("with auto-join %t, a new controller is joining: %t", autoJoins, standby.q.IsJoining())

@@ -82,7 +82,8 @@ func TestAppendsThatFlushBehindCommitOnlyWhatIsDurable(t *testing.T) {
 			t.Errorf("%s: right after an append, the log is durable up to %d, and committed up to %d", name, p.Log().DurableEnd(), p.HighWatermark())
 		}
 		disk.meanwhile = func() { must(t, appendOne(w, p)) }
-		if s.RunFor(10 * time.Millisecond); p.Log().DurableEnd() != 2 || p.HighWatermark() != 2 {
+		s.RunFor(10 * time.Millisecond)
+		if p.Log().DurableEnd() != 2 || p.HighWatermark() != 2 {
 			t.Errorf("%s: after an append during the fsync, the log is durable up to %d, and committed up to %d", name, p.Log().DurableEnd(), p.HighWatermark())
 		}
 	}

@@ -32,7 +32,7 @@ func (l *Log) NeedsFlushAfterRecovery() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isOnlyActive := slices.Equal(l.flushing.unsynced, []*segment.Segment{l.views.published.active()})
-	return l.loaded.recoveryRemovedData || l.owesRecoveredRecords() && !isOnlyActive
+	return l.loaded.recoveryRemovedData || (l.owesRecoveredRecords() && !isOnlyActive)
 }
 
 // owesRecoveredRecords reports whether flush.messages asks for an fsync. The log may not know its topic's own value yet,

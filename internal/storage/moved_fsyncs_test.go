@@ -131,7 +131,8 @@ func TestRecoveredRecordsSurviveAPowerCut(t *testing.T) {
 			l := n.Log(journaledPartition)
 			before(n, l)
 			n.do(func() { n.must(l.AppendUnflushed(n.batchAt(5, 20_000))) })
-			if l = n.restartAfter(n.node.Kill); l.DurableEnd() != 6 {
+			l = n.restartAfter(n.node.Kill)
+			if l.DurableEnd() != 6 {
 				t.Fatalf("%s: the recovered log is durable up to %d", name, l.DurableEnd())
 			}
 			n.node.Crash()
@@ -139,7 +140,8 @@ func TestRecoveredRecordsSurviveAPowerCut(t *testing.T) {
 			if slices.ContainsFunc(files, isJournalMarker) || !slices.Contains(files, "/a/t-0/"+layout.GapMark{}.Name()) {
 				t.Fatalf("%s, seed %d: a power cut leaves %v", name, seed, files)
 			}
-			if l = n.restartAfter(func() {}); l.EndOffset() != 6 {
+			l = n.restartAfter(func() {})
+			if l.EndOffset() != 6 {
 				t.Fatalf("%s, seed %d: after a power cut, the log ends at %d", name, seed, l.EndOffset())
 			}
 		}
@@ -155,7 +157,8 @@ func TestACheckpointedDeletionSurvivesAPowerCutWithItsMark(t *testing.T) {
 			n.must(l.AdvanceStart(2))
 			n.CheckpointLogStarts([]storage.TopicPartition{journaledPartition})
 		})
-		if l = n.restartAfter(n.node.Crash); l.StartOffset() != 2 || !l.IsStartConfirmed() {
+		l = n.restartAfter(n.node.Crash)
+		if l.StartOffset() != 2 || !l.IsStartConfirmed() {
 			t.Fatalf("seed %d: the log starts at %d; confirmed: %t", seed, l.StartOffset(), l.IsStartConfirmed())
 		}
 	}

@@ -24,12 +24,18 @@ func TestToolsOnAStoppedStreamsApplication(t *testing.T) {
 	}
 	defer client.Close()
 	join, leave := kmsg.NewPtrStreamsGroupHeartbeatRequest(), kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "app", "m", 60_000
-	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+	join.Group = "app"
+	join.MemberID = "m"
+	join.RebalanceTimeoutMillis = 60_000
+	join.ActiveTasks = []kmsg.TaskIDs{}
+	join.StandbyTasks = []kmsg.TaskIDs{}
+	join.WarmupTasks = []kmsg.TaskIDs{}
 	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"in"}}},
 	}
-	leave.Group, leave.MemberID, leave.MemberEpoch = "app", "m", -1
+	leave.Group = "app"
+	leave.MemberID = "m"
+	leave.MemberEpoch = -1
 	for _, req := range []*kmsg.StreamsGroupHeartbeatRequest{join, leave} {
 		if resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0]); err != nil || resp.ErrorCode != 0 {
 			t.Fatal(resp, err)

@@ -150,7 +150,8 @@ var (
 func awaitStandstill() {
 	for {
 		runtime.Gosched()
-		if metrics.Read(scheduled); scheduled[0].Value.Uint64()+scheduled[1].Value.Uint64() > 1 {
+		metrics.Read(scheduled)
+		if scheduled[0].Value.Uint64()+scheduled[1].Value.Uint64() > 1 {
 			continue // only an estimate, but far cheaper than the stacks
 		}
 		busy := 0
