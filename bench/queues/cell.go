@@ -93,12 +93,6 @@ func (c *cell) computeWaits(started map[string]time.Time, end time.Time) (jobs i
 	return jobs
 }
 
-func (c *cell) grows() bool {
-	const fetchWait = 500 * time.Millisecond
-	n := len(c.waits)
-	return quantile(c.waits[3*n/4:], 0.5) > quantile(c.waits[n/4:n/2], 0.5)+2*(*jobTime)+fetchWait
-}
-
 func quantile(waits []time.Duration, q float64) time.Duration {
 	return slices.Sorted(slices.Values(waits))[int(q*float64(len(waits)))]
 }

@@ -4,8 +4,7 @@
 // group with a topic of its own, and several cells run at once. A job is one record, and a worker sleeps for it. Jobs
 // arrive at even intervals, on one partition after the other, at 90% of what the cell's workers can do.
 //
-// A job's wait lasts from its creation until a worker starts it, or until the end if none has. A cell's wait grows if
-// the median of the last quarter exceeds that of the second by more than two jobs and a fetch's wait. The CPU time
+// A job's wait lasts from its creation until a worker starts it, or until the end if none has. The CPU time
 // includes the writing of the jobs. The workers use librdkafka with its defaults, or the Java client with one record
 // for each poll.
 package main
@@ -66,15 +65,13 @@ func measure(dir string, k *beside.Kind, out *beside.Figures) (err error) {
 		if err != nil {
 			return err
 		}
-		growing := 0
 		for cells := range slices.Chunk(all, *atOnce) {
 			out.Turn()
 			if err := s.run(ctx, client, cells, out); err != nil {
 				return err
 			}
-			growing += report(client, cells, out)
+			report(client, cells, out)
 		}
-		out.Add(client+": cells in which the wait grows", "", float64(growing))
 	}
 	return nil
 }
@@ -87,16 +84,12 @@ func settings() []string {
 	}
 }
 
-func report(client string, cells []*cell, out *beside.Figures) (growing int) {
+func report(client string, cells []*cell, out *beside.Figures) {
 	for _, c := range cells {
 		p99 := quantile(c.waits, 0.99).Seconds()
 		out.Add(fmt.Sprintf("%s: wait p99, %d workers on %d partitions", client, c.workers, c.partitions), "s", p99)
 		out.Add(client+": wait p99 of a cell", "s", p99)
-		if c.grows() {
-			growing++
-		}
 	}
-	return growing
 }
 
 func (s *system) run(ctx context.Context, client string, cells []*cell, out *beside.Figures) error {
