@@ -100,3 +100,27 @@ tests:
       - {expr: *failing, eval_time: 50m, exp_samples: *one}
       - {expr: &slow 'count(ALERTS{alertname="OttlaSlowProduce",alertstate="firing"})', eval_time: 35m, exp_samples: []}
       - {expr: *slow, eval_time: 50m, exp_samples: *one}
+
+  - name: a queue's first dropped job, which creates the counter, and a later one
+    interval: 1m
+    input_series:
+      - {series: 'ottla_share_dropped_jobs_total{job="j",instance="a",consumergroup="g",topic="t",partition="0"}', values: _x20 1x39 2x40}
+    promql_expr_test:
+      - {expr: &dropped 'count(ALERTS{alertname="OttlaJobsDropped"})', eval_time: 19m, exp_samples: []}
+      - {expr: *dropped, eval_time: 21m, exp_samples: *one}
+      - {expr: *dropped, eval_time: 50m, exp_samples: []}
+      - {expr: *dropped, eval_time: 61m, exp_samples: *one}
+      - {expr: *dropped, eval_time: 90m, exp_samples: []}
+
+  - name: jobs that retention takes, and letters that wait for one minute and for ten
+    interval: 1m
+    input_series:
+      - {series: 'ottla_share_expired_jobs{job="j",instance="a",consumergroup="g",topic="t",partition="0"}', values: 0x9 5x9 0x9}
+      - {series: 'ottla_conditions{job="j",instance="a",kind="dead_letters_waiting"}', values: 0 1 0x7 1x9 0x9}
+    promql_expr_test:
+      - {expr: &expired 'count(ALERTS{alertname="OttlaJobsExpired",alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - {expr: *expired, eval_time: 12m, exp_samples: *one}
+      - {expr: *expired, eval_time: 21m, exp_samples: []}
+      - {expr: &letters 'count(ALERTS{alertname="OttlaDeadLettersWaiting",alertstate="firing"})', eval_time: 3m, exp_samples: []}
+      - {expr: *letters, eval_time: 13m, exp_samples: *one}
+      - {expr: *letters, eval_time: 21m, exp_samples: []}
