@@ -15,8 +15,12 @@ var requestCheck = requesttest.Check{
 	Surroundings: []string{"svc"},
 	// An abort without partitions is complete by the time of its response, but PrepareAbort shows before.
 	Volatile: []string{"recordEnd", "TransactionState"},
-	// A new producer aborts its predecessor's transaction, and is told to retry.
+	// A new producer aborts its predecessor's transaction, and is told to retry. The commit of an empty
+	// transaction stores its state again before it fails; TestTransitions checks that state.
 	IsSignal: func(c requesttest.Call, code int16) bool {
+		if end, ok := c.Request.(*protocol.EndTxnRequest); ok {
+			return c.Version >= 5 && end.Committed && code == kerr.InvalidTxnState.Code
+		}
 		return c.Name() == "InitProducerId" && code == kerr.ConcurrentTransactions.Code
 	},
 }
