@@ -81,7 +81,7 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 	t.Parallel()
 	q := newQueues(t)
 	const dropped = "share-groups --dropped --group workers"
-	awaitResult(t, dropped+q.asShop, 0, `\A\z`)
+	awaitResult(t, dropped+q.asShop, 1, `\Afound no letters, and no share group "workers"`)
 	q.add("jobs", 0, "good", "bad1", "good", "bad2")
 	q.add("jobs", 1, "bad3")
 	q.add("secret", 0, "bad4")
@@ -91,6 +91,8 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 	awaitResult(t, dropped+q.asAdmin, 0, `\A`+own+jobLine("secret", 0, 0, "bad4")+`\z`)
 	expectResult(t, "ottla "+dropped+q.asShop, 0, `\A`+own+`Warning: left out 1 letter about topics that this user may not read.\n\z`)
 	expectResult(t, "ottla "+dropped+q.ann, 0, `\AWarning: left out 4 letters`)
+	expectResult(t, "ottla "+dropped+" --topic jbos"+q.asAdmin, 1, `\Afound no letters about topic "jbos", and it does not exist`)
+	expectResult(t, "ottla "+dropped+" --topic secret"+q.asShop, 1, `cannot read the jobs of topic "secret".*needs Read`)
 	expectResult(t, "ottla share-groups --dropped --group others"+q.asShop, 1, `\Acannot read.*needs Describe on the group`)
 	expectResult(t, "ottla console-consumer --topic __share_dead_letters --partition 0 --from-beginning --exit-at-end"+q.asShop, 1, `AUTHORIZATION|authoriz`)
 

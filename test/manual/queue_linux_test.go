@@ -28,7 +28,7 @@ type queueCluster struct {
 
 func newQueueCluster(t *testing.T) queueCluster {
 	n := newDevelopersCluster(t)
-	n.admin("ottla users add shop --file shop.properties; ottla users add py --prefix shop. --client librdkafka --file shop.conf")
+	n.admin("ottla users add shop --file shop.properties; ottla users add shop-py --prefix shop. --client librdkafka --file shop.conf")
 	n.eventually("ottla topics --command-config shop.properties --create --if-not-exists --topic shop.other")
 	n.admin(asTeam + n.block("Create the queue", 0))
 	return queueCluster{

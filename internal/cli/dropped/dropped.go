@@ -39,6 +39,9 @@ type run struct {
 
 	pointed map[source][]int64 // the offsets of the jobs whose letters are no copies
 	copied  map[job]uint32     // the checksums of the copies that were printed
+
+	topicsWithLetters map[string]bool // also those that are not selected
+	hidden            int64           // how many letters are about topics that the user may not read
 }
 
 type job struct {
@@ -56,7 +59,7 @@ func Print(ctx context.Context, client *admin.Client, s Selection) error {
 	r := &run{
 		Client: client, Selection: s, position: position, out: bufio.NewWriter(client.Out),
 		json:    console.JSONWriter{OmitsTimestamp: true}, // so that the retention of a job that is sent again starts anew
-		pointed: map[source][]int64{}, copied: map[job]uint32{},
+		pointed: map[source][]int64{}, copied: map[job]uint32{}, topicsWithLetters: map[string]bool{},
 	}
 	ownTopic, err := r.readInternalTopic(ctx)
 	if ownTopic != "" {
@@ -65,6 +68,9 @@ func Print(ctx context.Context, client *admin.Client, s Selection) error {
 	err = errors.Join(err, r.printPointed(ctx))
 	if flushErr := r.out.Flush(); flushErr != nil {
 		return fmt.Errorf("print the jobs: %w", flushErr)
+	}
+	if err == nil {
+		err = r.explainAbsence(ctx)
 	}
 	r.warnOfWaitingLetters(ctx)
 	switch {

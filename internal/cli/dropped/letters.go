@@ -27,7 +27,6 @@ var errNoPages = errors.New("--dropped needs a broker that runs Ottla 0.15.0 or 
 
 // readInternalTopic also returns the name of the group's own topic, if it has one.
 func (r *run) readInternalTopic(ctx context.Context) (ownTopic string, _ error) {
-	var hidden int64
 	for end := int64(math.MaxInt64); r.position.Internal.Offset < end; {
 		page, err := r.nextPage(ctx)
 		if page != nil {
@@ -37,17 +36,15 @@ func (r *run) readInternalTopic(ctx context.Context) (ownTopic string, _ error) 
 			return ownTopic, err
 		}
 		for _, run := range page.Runs {
+			r.topicsWithLetters[run.Topic] = true
 			from := source{storage.TopicPartition{Topic: run.Topic, Partition: run.Partition}, run.TopicID}
 			for offset := run.First; offset <= run.Last && r.selects(run.Topic); offset++ {
 				r.pointed[from] = append(r.pointed[from], offset)
 			}
 		}
-		hidden += page.Hidden
+		r.hidden += page.Hidden
 		end = min(end, page.End)
 		r.position.Internal = page.Next
-	}
-	if hidden > 0 && len(r.Selection.Topics) == 0 {
-		r.Tell("Warning: left out %s about topics that this user may not read.", plural.Count(int(hidden), "letter"))
 	}
 	return ownTopic, nil
 }
@@ -144,7 +141,11 @@ func (r *run) addLetter(letter *kgo.Record) {
 		headers[i] = record.Header{Key: []byte(h.Key), Value: h.Value}
 	}
 	l, ok := deadletter.Parse(headers)
-	if !ok || l.Group != r.Group || !r.selects(l.Topic) { // several groups can share the topic
+	if !ok || l.Group != r.Group { // several groups can share the topic
+		return
+	}
+	r.topicsWithLetters[l.Topic] = true
+	if !r.selects(l.Topic) {
 		return
 	}
 	j := job{source{storage.TopicPartition{Topic: l.Topic, Partition: l.Partition}, l.TopicID}, l.Offset}

@@ -104,8 +104,11 @@ func queueHistory(g condition.GroupProgress, limit int) []string {
 		lines = append(lines, "its letters go to the internal topic, because "+q.Obstacle)
 	}
 	if q.Retries+q.Letters > 0 {
-		lines = append(lines, fmt.Sprintf("its current leaders have retried jobs %s, and given up %d, which ottla share-groups --dropped prints",
-			plural.Count(q.Retries, "time"), q.Letters))
+		line := fmt.Sprintf("its current leaders have retried jobs %s, and given up %d", plural.Count(q.Retries, "time"), q.Letters)
+		if q.Letters > 0 {
+			line += ", which ottla share-groups --dropped prints"
+		}
+		lines = append(lines, line)
 	}
 	return lines
 }
