@@ -81,7 +81,7 @@ func (o osFS) SyncDir(name string) error {
 		return nil
 	}
 	defer o.disks.of(name).syncs.take().release()
-	d, err := os.Open(name)
+	d, err := openFile(name, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -15,13 +15,19 @@ import (
 // the inode. Only a file's owner may do that, and some volumes, such as NFS with all_squash, show
 // another owner even for a new file. The flag is therefore set after the open: open(2) would create
 // the file and then fail.
+//
+// os.OpenFile would offer each file to the network poller, which takes five more system calls.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	f, err := os.OpenFile(name, flag, perm)
-	if err == nil {
-		// F_SETFL ignores the access mode and the creation flags. After EPERM the file works as usual.
-		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETFL, flag|unix.O_NOATIME)
+	fd, err := unix.Open(name, flag|unix.O_CLOEXEC, uint32(perm.Perm()))
+	for errors.Is(err, unix.EINTR) {
+		fd, err = unix.Open(name, flag|unix.O_CLOEXEC, uint32(perm.Perm()))
 	}
-	return f, err
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	// F_SETFL ignores the access mode and the creation flags. After EPERM the file works as usual.
+	_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flag|unix.O_NOATIME)
+	return os.NewFile(uintptr(fd), name), nil
 }
 
 func syncDir(d *os.File) error { return d.Sync() }
