@@ -220,13 +220,14 @@ func (l *Log) linkJournal() error {
 	}
 	l.flushing.dirChanges++
 	plan := l.planFlush(s.Base)
+	plan.dir = "" // it shares the fsync of the epochs' rename
 	if err := plan.run(); err != nil {
 		return err
 	}
-	l.finishFlush(plan)
-	if err := l.epochs.Flush(); err != nil {
+	if err := l.epochs.FlushWithDirectory(); err != nil {
 		return err
 	}
+	l.finishFlush(plan)
 	l.journaling.link.Store(&journalLink{Link: link, journal: l.journaling.journal, segment: s, position: position})
 	return nil
 }
