@@ -202,6 +202,6 @@ func (l *lane) open(key share.Key) (*partition, error) {
 	}
 	l.partitions[key] = p
 	p.watch(log)
-	p.load()
+	p.load(nil)
 	return p, nil
 }

@@ -37,11 +37,12 @@ func (p *partition) call(op share.Op, in share.State, done func(share.State, err
 	})
 }
 
-// load reads the state, which fences earlier leaders. Fetches get no records until it has.
-func (p *partition) load() {
+// load reads the state, which fences earlier leaders. Fetches get no records until it has. kept is what a rewind
+// has to write back.
+func (p *partition) load(kept []share.Batch) {
 	p.call(share.Read, share.State{}, func(s share.State, err error) {
 		if coordinator.Unavailable(err) && p.err == nil && p.users > 0 {
-			p.lane.queue.After(stateBackoff, "retry reading share state", p.load)
+			p.lane.queue.After(stateBackoff, "retry reading share state", func() { p.load(kept) })
 			return
 		}
 		start := s.StartOffset
@@ -52,12 +53,16 @@ func (p *partition) load() {
 			p.drop(err)
 			return
 		}
+		isRewound := len(kept) > 0 && s.StateEpoch == p.stateEpoch && s.StartOffset <= kept[0].FirstOffset && len(s.Batches) == 0
 		p.stateEpoch = s.StateEpoch
 		if epochStart, end := p.log.Ends(); storedEnd(s) > end && !s.Untouched {
-			p.rewind(s, min(start, epochStart), end)
+			p.rewind(s, start, epochStart, end)
 			return
 		}
 		p.window, p.storedStart = newWindow(start, s.Batches), s.StartOffset
+		if isRewound {
+			p.window = restoredWindow(start, kept)
+		}
 		if p.err == nil {
 			p.tally = p.lane.tallies.open(p.key, p.stateEpoch, p.lane.env.Monotonic())
 		}
@@ -78,8 +83,9 @@ func storedEnd(s share.State) int64 {
 
 // rewind resets state that names records beyond the log end, as after an unclean election. New records take
 // those offsets, and would count as delivered. A write cannot lower the start offset, so rewind initializes
-// the state again, and then reads it.
-func (p *partition) rewind(stored share.State, start, logEnd int64) {
+// the state again, and then reads it. The records from before this leader epoch keep their state.
+func (p *partition) rewind(stored share.State, start, epochStart, logEnd int64) {
+	start = min(start, epochStart)
 	p.lane.env.Logger().Warn("Rewinding a share group whose state is beyond the end of the log; records may be delivered again",
 		"sharePartition", p.key, "storedEndOffset", storedEnd(stored), "logEndOffset", logEnd, "startOffset", start)
 	p.call(share.Initialize, share.State{StartOffset: start}, func(_ share.State, err error) {
@@ -87,8 +93,18 @@ func (p *partition) rewind(stored share.State, start, logEnd int64) {
 			p.drop(errStale)
 			return
 		}
-		p.load()
+		p.load(batchesBelow(epochStart, share.Merge(start, stored.Batches)))
 	})
+}
+
+func batchesBelow(end int64, batches []share.Batch) (below []share.Batch) {
+	for _, b := range batches {
+		if b.FirstOffset < end {
+			b.LastOffset = min(b.LastOffset, end-1)
+			below = append(below, b)
+		}
+	}
+	return below
 }
 
 // verify drops the share-partition if its offsets were reset or another leader has taken it over,

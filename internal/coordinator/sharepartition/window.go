@@ -83,6 +83,15 @@ func newWindow(start int64, batches []share.Batch) window {
 	return w
 }
 
+// restoredWindow is newWindow for batches that the coordinator does not have.
+func restoredWindow(start int64, batches []share.Batch) window {
+	w := newWindow(start, batches)
+	for s := range w.all() {
+		s.unsaved = true
+	}
+	return w
+}
+
 func (w *window) extend(end int64, d delivery) {
 	if end > w.end {
 		w.spans, w.end = append(w.spans, span{w.end, end - 1, d}), end
