@@ -84,6 +84,23 @@ func TestABusyShareMemberDoesNotWaitAtAnEmptyBroker(t *testing.T) {
 	})
 }
 
+func TestADistantShareMemberWithoutWorkFetchesTenTimesASecond(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		c := r.member("a")
+		c.acquires(0, 99, 1)
+		fetches := 0
+		for end := r.Now() + 5*time.Second; r.Now() < end; fetches++ {
+			r.RunFor(12 * time.Millisecond)
+			c.poll(1)
+		}
+		r.Expect(fetches <= 60, "it has fetched %d times in 5 s", fetches)
+		r.RunFor(100 * time.Millisecond)
+		start := r.Now()
+		c.poll(1)
+		r.Expect(r.Now()-start < 50*time.Millisecond, "it waits for %v although it comes back from a job", r.Now()-start)
+	})
+}
+
 func TestAShareSessionBelongsToItsConnection(t *testing.T) {
 	playShared(t, 100, func(r shareRun) {
 		a, other := r.member("a"), r.member("a")

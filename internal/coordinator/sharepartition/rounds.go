@@ -17,6 +17,8 @@ const (
 	// quietAfter ends the rule for a session that gets no records. A distant member always looks busy, and
 	// would otherwise fetch without a pause for as long as its queue is empty.
 	quietAfter = 10 * time.Second
+	// After freeSkips empty responses, such a member's fetches are at least slowRound apart.
+	freeSkips, slowRound = 8, 100 * time.Millisecond
 	// maxSkippedWait is twice the default of fetch.max.wait.ms. A client that has raised it wants to wait.
 	maxSkippedWait = time.Second
 	// gracesPerAbsence keeps a busy member's short waits to a small part of its time.
@@ -27,6 +29,7 @@ const (
 type rounds struct {
 	respondedAt time.Duration
 	activeUntil time.Duration
+	skips       int // the waits that were skipped since its last records
 	// grace is the wait of the next fetch, or 0 for the usual one. The Java client skips a broker that has yet to
 	// confirm its acknowledgements, so it can be back at once without having looked there.
 	grace time.Duration
@@ -36,6 +39,7 @@ func (r *rounds) noteResponse(now time.Duration, hasRecords bool) {
 	r.respondedAt = now
 	if hasRecords {
 		r.activeUntil, r.grace = now+quietAfter, 0
+		r.skips = 0
 	}
 }
 
@@ -49,9 +53,12 @@ func (f *fetch) chooseWait() time.Duration {
 		return wait
 	case absence < minAbsence:
 		return min(cmp.Or(grace, wait), wait)
+	case r.skips >= freeSkips && absence < slowRound:
+		return min(slowRound-absence, wait)
 	case !f.acknowledges():
 		r.grace = absence / gracesPerAbsence
 	}
+	r.skips++
 	return 0
 }
 
