@@ -103,6 +103,10 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 
 	position := filepath.Join(t.TempDir(), "position")
 	onlyNew := dropped + " --topic jobs --position-file " + position + q.asShop
+	awaitResult(t, "acls --add --allow-principal User:ann --operation Describe --topic jobs"+q.asAdmin, 0, "")
+	awaitResult(t, "topics --list"+q.ann, 0, "jobs")
+	expectResult(t, "ottla "+dropped+" --topic jobs --position-file "+position+q.ann, 1, `needs Read on it\n\S+ is unchanged`)
+	expectResult(t, "ottla "+dropped+" --position-file "+position+q.asShop, 1, `left out 1 letter.*with --topic\n\S+ is unchanged`)
 	expectResult(t, "ottla "+onlyNew, 0, `\A`+own+`\z`)
 	expectResult(t, "ottla "+onlyNew, 0, `\A\z`)
 	q.add("jobs", 1, "bad5")
