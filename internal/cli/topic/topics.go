@@ -202,6 +202,9 @@ func (t *topics) parse() (newTopic, error) {
 			return topic, fmt.Errorf("--config for %s is malformed; write name=value", name)
 		}
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if name == "cleanup.policy" && value == "" {
+			t.Tell("Warning: with an empty cleanup.policy, the topic keeps all records for ever.")
+		}
 		if err := command.PutSetting(t.cmd, topic.configs, name, value); err != nil {
 			return topic, err
 		}
