@@ -8,15 +8,15 @@ var statePolicies = map[string]string{
 	"__remote_log_metadata": "delete",
 }
 
-// deadLetters is the internal topic of the share groups' dead letters. Clients decide how fast it grows, so it is no
-// cluster state, which may use a disk's reserve.
-const deadLetters = "__share_dead_letters"
+// DeadLetters is the internal topic of the share groups' dead letters. Clients decide how fast it grows, so it is no
+// cluster state, which may use all of a disk's reserve.
+const DeadLetters = "__share_dead_letters"
 
 // deadLetterRetentionMs is 30 days. There is no limit in bytes, with which one group could evict the letters of the others.
 const deadLetterRetentionMs = "2592000000"
 
 // HasStateDefaults reports whether StateDefault applies to a topic.
-func HasStateDefaults(topic string) bool { return HoldsClusterState(topic) || topic == deadLetters }
+func HasStateDefaults(topic string) bool { return HoldsClusterState(topic) || topic == DeadLetters }
 
 // HoldsClusterState reports whether the cluster keeps its own state in a topic.
 func HoldsClusterState(topic string) bool { return statePolicies[topic] != "" }
@@ -27,9 +27,9 @@ func StateDefault(topic, key string) (value string, ok bool) {
 	switch {
 	case !HasStateDefaults(topic):
 		return "", false
-	case topic == deadLetters && key == "cleanup.policy":
+	case topic == DeadLetters && key == "cleanup.policy":
 		return "delete", true
-	case topic == deadLetters && key == "retention.ms":
+	case topic == DeadLetters && key == "retention.ms":
 		return deadLetterRetentionMs, true
 	}
 	switch key {

@@ -2,6 +2,7 @@ package coordinator_test
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -125,6 +126,27 @@ func (r shareRun) setShareVersion1() {
 	r.Must(err)
 	r.Must(kerr.FromCode(resp.(*protocol.UpdateFeaturesResponse).ErrorCode))
 	r.RunFor(time.Second)
+}
+
+func TestTheFirstLettersAreWrittenBesideACordonedBroker(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		r.AlterResource(groupConfig, ShareGroupID, twoDeliveries)
+		r.AlterResource(brokerConfig, fmt.Sprint(r.Leading().ID), "cordoned.log.dirs=*")
+		r.RunFor(5 * time.Second)
+		r.member("a").exhaust(0, 99)
+		r.awaitLetters(deadletter.Topic, 100)
+	})
+}
+
+func TestLettersAreWrittenToAFullDisk(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		r.AlterResource(groupConfig, ShareGroupID, twoDeliveries)
+		r.RunFor(6 * time.Second) // the ballast files are written
+		LeaveFree(t, TestReserve*9/10, r.Brokers()...)
+		r.RunFor(time.Minute)
+		r.member("a").exhaust(0, 99)
+		r.awaitLetters(deadletter.Topic, 100)
+	}, fmt.Sprint("ottla.log.disk.reserve.bytes=", TestReserve))
 }
 
 func TestEveryWayToTheDeliveryLimitLeavesALetter(t *testing.T) {

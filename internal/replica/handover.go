@@ -104,7 +104,7 @@ func (p *Partition) drainForReassignment(joining *isr.Follower) bool {
 }
 
 // acksAllTopics are the internal topics, which only brokers write to, always with acks=all.
-var acksAllTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"}
+var acksAllTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__share_dead_letters", "__remote_log_metadata"}
 
 // logLostAcknowledged warns if a truncation has discarded records that this broker has acknowledged, or
 // may have before a crash. The caller holds mu.

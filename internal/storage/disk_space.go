@@ -16,6 +16,9 @@ func (l *Log) Volume() *space.Volume { return l.host.space }
 // admit returns ErrDiskFull if the disk has too little space to append the batches in b, which have
 // priority p unless they are essential.
 func (l *Log) admit(b []byte, p space.Priority) error {
+	if l.tp.Topic == config.DeadLetters { // a queue needs them to work off its backlog
+		p = min(p+1, space.Compacted)
+	}
 	if l.host.space.Admit(p) == nil {
 		return nil
 	}

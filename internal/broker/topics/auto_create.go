@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/logging/logattr"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -139,6 +140,10 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("share.coordinator.state.topic.min.isr"), 10))
 	case deadletter.Topic:
 		replicas, minISR := c.likeShareState(intConfig("share.coordinator.state.topic.replication.factor"))
+		// A queue stops without this topic, so a cordoned or removed broker must not prevent its creation.
+		if usable := c.uncordonedBrokers(); usable > 0 && usable < replicas {
+			replicas, minISR = usable, "1"
+		}
 		t.NumPartitions = 1
 		t.ReplicationFactor = replicas
 		for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
@@ -165,6 +170,15 @@ func (c *AutoCreator) likeShareState(configured int64) (replicas int16, minISR s
 		return int16(configured), ""
 	}
 	return int16(len(p.Replicas) - len(p.RemovingReplicas)), img.Configs.Get(image.ResourceTopic, share.StateTopic)["min.insync.replicas"]
+}
+
+func (c *AutoCreator) uncordonedBrokers() (n int16) {
+	for b := range c.image().Cluster.Brokers() {
+		if metadata.HasUncordonedDirs(b.Directories, b.CordonedDirs) {
+			n++
+		}
+	}
+	return n
 }
 
 // ownDefault returns a setting that this broker was given. Otherwise it returns -1, with which

@@ -80,7 +80,9 @@ func (f *creationFailures) note(topic string, code int16, reason string) {
 		remedy = "correct the client's name for the topic, create the topic with ottla topics, or follow the reason"
 	case kerr.InvalidReplicationFactor.Code:
 		lasting, remedy = true, "start more brokers, or lower "+kind.setting+" on all brokers"
-		if !IsInternal(topic) {
+		if topic == deadletter.Topic {
+			remedy = "start a broker, or uncordon a log directory"
+		} else if !IsInternal(topic) {
 			remedy += " and controllers"
 		}
 	}

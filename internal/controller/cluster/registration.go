@@ -64,12 +64,7 @@ func (b *Broker) HasOnlineDir(dir uuid.UUID) bool {
 }
 
 // HasUncordonedDirs reports whether the broker accepts new replicas.
-func (b *Broker) HasUncordonedDirs() bool {
-	if len(b.Dirs) == 0 || b.CordonedDirs == nil {
-		return true
-	}
-	return slices.ContainsFunc(b.Dirs, func(dir uuid.UUID) bool { return !slices.Contains(b.CordonedDirs, dir) })
-}
+func (b *Broker) HasUncordonedDirs() bool { return metadata.HasUncordonedDirs(b.Dirs, b.CordonedDirs) }
 
 // CordonedDirsDiffer reports whether dirs differs, as a set, from the registered cordoned
 // directories. It is also true if the broker has never reported them, so that the first report is
