@@ -143,7 +143,8 @@ func TestLettersAreWrittenToAFullDisk(t *testing.T) {
 		r.AlterResource(groupConfig, ShareGroupID, twoDeliveries)
 		r.RunFor(6 * time.Second) // the ballast files are written
 		LeaveFree(t, TestReserve*9/10, r.Brokers()...)
-		r.RunFor(time.Minute)
+		r.produce(1) // after which the brokers measure their disks
+		r.RunFor(5 * time.Second)
 		r.member("a").exhaust(0, 99)
 		r.awaitLetters(deadletter.Topic, 100)
 	}, fmt.Sprint("ottla.log.disk.reserve.bytes=", TestReserve))

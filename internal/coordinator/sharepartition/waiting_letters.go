@@ -24,6 +24,9 @@ type topicError struct {
 }
 
 func (e topicError) Error() string {
+	if errors.Is(e.cause, kerr.NotEnoughReplicas) {
+		return fmt.Sprintf("the write to %s fails: %v, so replicas are down or a disk is full", e.topic, e.cause)
+	}
 	if _, isCode := errors.AsType[*kerr.Error](e.cause); isCode {
 		return fmt.Sprintf("the write to %s fails: %v", e.topic, e.cause)
 	}
