@@ -84,8 +84,10 @@ func TestAPowerCutBeforeTheFlushOfARoll(t *testing.T) {
 		before             func(flushedNode, *storage.Log)
 		wantFirst, wantEnd int64
 	}{
-		"nothing": {func(flushedNode, *storage.Log) {}, 0, 2},
-		"a flush": {func(n flushedNode, l *storage.Log) { n.must(l.GroupFlush()) }, 0, 3},
+		"nothing":                         {func(flushedNode, *storage.Log) {}, 0, 2},
+		"a flush":                         {func(n flushedNode, l *storage.Log) { n.must(l.GroupFlush()) }, 0, 3},
+		"a truncation of nothing":         {func(n flushedNode, l *storage.Log) { n.must(l.TruncateTo(3)) }, 0, 2},
+		"a truncation of the new segment": {func(n flushedNode, l *storage.Log) { n.must(l.TruncateTo(2)) }, 0, 2},
 		"a truncation": {func(n flushedNode, l *storage.Log) {
 			l.SetHighWatermark(1)
 			n.must(l.TruncateTo(1))
