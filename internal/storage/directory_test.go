@@ -184,7 +184,7 @@ func TestLoadingLogsSummaries(t *testing.T) {
 	}
 	var lines lineWriter
 	m := openManagerTo(t, &lines, good, func(o *logdir.ManagerOptions) {
-		o.RecoveryThreads = 3
+		o.RecoveryThreads, o.LoadsWidely = 3, false
 		o.Directories = []logdir.DirectoryOptions{{Path: good, ID: uuid.UUID{1}}, {Path: bad, ID: uuid.UUID{2}}}
 	})
 	if got := m.DirectoryIDs(); !slices.Equal(got, []uuid.UUID{{1}}) {

@@ -93,6 +93,7 @@ func interruptLoad(t *testing.T, dir string) {
 	n := storagetest.NodeSettings(t)
 	o := logdir.ManagerOptionsFrom(n)
 	o.Directories, o.Settings, o.RecoveryThreads = []logdir.DirectoryOptions{{Path: dir}}, storagetest.TopicSettings(n), 1
+	o.LoadsWidely = false
 	m, err := logdir.OpenManager(real.New(real.Options{Logger: slog.New(first)}), o)
 	if err != nil {
 		t.Fatal(err)

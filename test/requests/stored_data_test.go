@@ -97,3 +97,17 @@ func TestAClientReadsOldMessageFormatsAfterACrash(t *testing.T) {
 	is(t, "fetched bytes", strings.HasPrefix(string(n.readAll("old", 0)), string(segment)), true)
 	is(t, "time inside a wrapper", n.listOffset(7, "old", 0, 1026), "0 26 1026")
 }
+
+func TestTheJournalWorksUnderALimitOnTheSizeOfFiles(t *testing.T) {
+	t.Parallel()
+	onlyOurs(t)
+	c := servertest.New(t, "log.flush.interval.messages=1", "ottla.log.journal.enable=true")
+	c.Under = []string{"sh", "-c", `ulimit -f 500000 && exec "$@"`, "sh"}
+	n := run(t, c)
+	n.WaitFor(t, "raise ulimit -f")
+	n.create("t", 1)
+	is(t, "error of a produce", n.produce("t", 0, batch(1)).ErrorCode, 0)
+	n.Kill()
+	n.Server = n.Start(t)
+	n.WaitFor(t, "Replayed the journal")
+}

@@ -2,10 +2,12 @@ package logdir
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -191,11 +193,18 @@ func (m *Manager) createJournal(d *directory) (*journal.Journal, error) {
 	if !volume.HasRoomFor(m.journalFixedBytes()) {
 		return nil, nil
 	}
-	j, err := journal.Create(m.env, journal.Options{
+	options := journal.Options{
 		Dir: d.Path, DirectoryID: d.ID, Bytes: m.opts.JournalBytes, FixedBytes: m.journalFixedBytes(), HasRoomFor: volume.HasRoomFor,
 		FlushTimes: &m.FlushTimes, Stats: &m.JournalStats, OnFailure: m.failureCallback(d),
 		OnFull: func(cause string) { m.reportFullJournal(d, cause) },
-	})
+	}
+	j, err := journal.Create(m.env, options)
+	if errors.Is(err, syscall.EFBIG) {
+		m.env.Logger().Warn("The limit on a file's size keeps the journal from growing, which slows writes to thousands of partitions; raise ulimit -f",
+			"dir", d.Path, "wantedBytes", options.Bytes)
+		options.Bytes = options.FixedBytes
+		j, err = journal.Create(m.env, options)
+	}
 	if m.fsys.IsNoSpace(err) {
 		return nil, nil
 	}

@@ -43,8 +43,9 @@ type ManagerOptions struct {
 	LogStartInterval      time.Duration  // log.flush.start.offset.checkpoint.interval.ms
 	DeleteDelay           time.Duration  // log.segment.delete.delay.ms: how long the directory of a deleted log stays
 	Cleaner               cleaner.Options
-	RecoveryThreads       int // num.recovery.threads.per.data.dir, for loading and closing
-	OpenFiles             int // the limit on the logs' open files; 0 for the default
+	RecoveryThreads       int  // num.recovery.threads.per.data.dir, for loading and closing
+	LoadsWidely           bool // that setting is not given, so more logs load at once
+	OpenFiles             int  // the limit on the logs' open files; 0 for the default
 	// Ends, which may be nil, keeps the end offsets of all logs for the next process.
 	Ends *logends.Table
 	// Producers, which may be nil, bounds the producer state of all logs.
@@ -82,10 +83,7 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 	if _, given := n.Given("log.initial.task.delay.ms"); given {
 		initialDelay = new(ms("log.initial.task.delay.ms"))
 	}
-	recoveryThreads := createConcurrency // loading mostly waits for fsyncs too
-	if _, given := n.Given("num.recovery.threads.per.data.dir"); given {
-		recoveryThreads = n.Int("num.recovery.threads.per.data.dir")
-	}
+	_, hasRecoveryThreads := n.Given("num.recovery.threads.per.data.dir")
 	var journalBytes int64
 	if n.Bool("ottla.log.journal.enable") {
 		journalBytes = n.Long("ottla.log.journal.bytes")
@@ -101,7 +99,8 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 		RecoveryPointInterval: ms("log.flush.offset.checkpoint.interval.ms"),
 		LogStartInterval:      ms("log.flush.start.offset.checkpoint.interval.ms"),
 		DeleteDelay:           ms("log.segment.delete.delay.ms"),
-		RecoveryThreads:       recoveryThreads,
+		RecoveryThreads:       n.Int("num.recovery.threads.per.data.dir"),
+		LoadsWidely:           !hasRecoveryThreads,
 		Cleaner:               cleaner.OptionsFrom(n),
 	}
 }
@@ -325,7 +324,12 @@ type dynamicOptions struct {
 }
 
 func (m *Manager) setDynamic(o ManagerOptions) {
-	m.dynamic.Store(&dynamicOptions{o.ProducerExpiry, o.DeleteDelay, o.RecoveryThreads})
+	threads := o.RecoveryThreads
+	if o.LoadsWidely { // loading mostly waits for fsyncs, as a creation does
+		const filesPerThread = 16 // of the limit, most of which belongs to connections and to the cache of open files
+		threads = max(threads, min(createConcurrency, m.env.FS().FileLimit()/filesPerThread/max(len(m.opts.Directories), 1)))
+	}
+	m.dynamic.Store(&dynamicOptions{o.ProducerExpiry, o.DeleteDelay, threads})
 }
 
 // ConfigureNode applies the node's dynamic settings (KIP-226). A new producer.id.expiration.ms
