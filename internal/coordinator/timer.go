@@ -14,6 +14,7 @@ type Timer struct {
 	name     string
 	fn       func()
 	deadline time.Duration // of the env's monotonic clock; meaningful while set
+	resetAt  time.Duration // on the same clock
 	set      bool          // a call is wanted
 	armed    env.Timer     // nil when no env timer runs
 	armedAt  time.Duration // when armed fires; armedAt <= deadline while set
@@ -21,7 +22,8 @@ type Timer struct {
 
 // Reset has the function called after d, and no longer at any earlier deadline.
 func (t *Timer) Reset(d time.Duration) {
-	t.deadline, t.set = t.now()+d, true
+	t.resetAt = t.now()
+	t.deadline, t.set = t.resetAt+d, true
 	if t.armed != nil && t.armedAt <= t.deadline {
 		return
 	}
@@ -44,6 +46,22 @@ func (t *Timer) Stop() {
 
 // Running says whether a call is to come.
 func (t *Timer) Running() bool { return t.set }
+
+// Elapsed returns the time since the last Reset, also after the call. It is 0 for a timer that is nil or was never set.
+func (t *Timer) Elapsed() time.Duration {
+	if t == nil || t.deadline == 0 {
+		return 0
+	}
+	return t.now() - t.resetAt
+}
+
+// Left returns the time until the call, or 0 if none is to come.
+func (t *Timer) Left() time.Duration {
+	if t == nil || !t.set {
+		return 0
+	}
+	return max(t.deadline-t.now(), 0)
+}
 
 func (t *Timer) disarm() {
 	if t.armed != nil {

@@ -19,7 +19,7 @@ func TestTheCommandThatSkipsARecordNamesTheSurveyedCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := Survey{Survey: new(survey.Survey)}
-	s.Groups = []condition.GroupProgress{{ID: "billing", Members: 1, Backlogs: []condition.Backlog{{Topic: "orders", Offset: 5, End: 9, IsStuck: true}}}}
+	s.Groups = []condition.GroupProgress{{ID: "billing", KnowsWaits: true, Members: 1, Backlogs: []condition.Backlog{{Topic: "orders", Offset: 5, End: 9, IsStuck: true}}}}
 	var out strings.Builder
 	s.Report(cmd).Print(&out)
 	const want = "--topic orders:0 --to-offset 6 --execute --force --bootstrap-server staging:9092 --command-config staging.properties\n"

@@ -28,13 +28,14 @@ const (
 	maxDropouts = 8
 )
 
-// event is a change of a group's membership, or the start of a rebalance.
+// event is a change of a group's membership, the start of a rebalance, or the end of a wait.
 type event struct {
 	atMs  int64
 	group uint64 // see hashOfName
 
 	isJoin, isLeave, isRebalance bool
 	isStart                      bool // a join that found the group empty
+	isResume                     bool // the end of a transaction that has long held the group's offsets
 
 	member, connection uint64 // member is a hash too
 	client, address    string
@@ -105,6 +106,9 @@ func summarize(id string, events []event, nowMs int64) (p condition.GroupProgres
 	for _, e := range events {
 		if e.isStart && nowMs-e.atMs <= latelyMs {
 			p.StartsAgo = append(p.StartsAgo, duration.Millis(nowMs-e.atMs))
+		}
+		if e.isResume {
+			p.ResumedAgo = new(duration.Millis(nowMs - e.atMs))
 		}
 		if nowMs-e.atMs > recentMs && p.Dropouts == nil {
 			continue

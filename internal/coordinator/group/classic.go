@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -100,6 +101,7 @@ type classicGroup struct {
 
 	state, previousState groupState
 	stateTimeMs          int64 // when the state was entered; -1 in old records
+	longWaitEndMs        int64 // see resumedMs
 
 	protocolType *string
 	protocol     *string // nil before the first generation
@@ -175,6 +177,9 @@ func (g *classicGroup) rebalanceTimeoutMs() int32 {
 func (g *classicGroup) transition(to groupState, nowMs int64) {
 	if !slices.Contains(validPreviousStates[to], g.state) {
 		panic(fmt.Sprintf("group %s cannot become %s from %s", g.id, to, g.state))
+	}
+	if g.state == preparingRebalance || g.state == completingRebalance {
+		g.noteWaitEnd(duration.Millis(nowMs-g.stateTimeMs), nowMs)
 	}
 	g.previousState, g.state, g.stateTimeMs = g.state, to, nowMs
 }
@@ -293,6 +298,7 @@ func (s *shard) moveStatic(g *classicGroup, instanceID, oldID, newID string) *me
 	g.respondToJoin(old, joinError(oldID, kerr.FencedInstanceId))
 	g.respondToSync(old, syncError(kerr.FencedInstanceId))
 	old.sessionTimer.Stop()
+	g.noteWaitEnd(old.sessionTimer.Elapsed(), s.nowMs())
 
 	m := new(*old)
 	m.id = newID

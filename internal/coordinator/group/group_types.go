@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -36,6 +37,8 @@ type anyGroup interface {
 	memberCount() int
 	owners() ownerFinder
 	lastChangeMs() int64 // when the group's members or its state last changed
+	eachWait(nowMs int64, visit func(condition.Wait))
+	resumedMs() int64 // when a wait of at least condition.BehindAfter has last ended, or 0
 }
 
 // protocolGroup is the implementation of a group in the package of its protocol: a *consumer.Group,

@@ -21,6 +21,8 @@ func noOwner(string, int32) condition.Owner { return condition.Owner{} }
 // committingGroup is a protocolGroup whose members commit offsets.
 type committingGroup interface {
 	OwnerOf(topic string, partition int32) condition.Owner
+	EachWait(visit func(condition.Wait))
+	ResumedMs() int64
 }
 
 func (g *serverAssignedGroup) owners() ownerFinder {
@@ -28,6 +30,10 @@ func (g *serverAssignedGroup) owners() ownerFinder {
 		return committing.OwnerOf
 	}
 	return noOwner
+}
+
+func (m *member) owner() condition.Owner {
+	return condition.Owner{Member: m.id, Client: m.clientID, Host: m.clientHost}
 }
 
 func (g *classicGroup) owners() ownerFinder {
@@ -41,7 +47,7 @@ func (g *classicGroup) owners() ownerFinder {
 	}
 	return func(topic string, partition int32) condition.Owner {
 		if m := owners[topicPartition{topic, partition}]; m != nil {
-			return condition.Owner{Member: m.id, Client: m.clientID, Host: m.clientHost}
+			return m.owner()
 		}
 		return condition.Owner{}
 	}

@@ -77,7 +77,7 @@ func (c *groupChoice[T]) chosen() []ranked[T] {
 	return append(c.running.chosen(), c.stopped.chosen()...)
 }
 
-// Candidates chooses among the visible groups that have lag or dropouts. It calls isVisible on the shards' queues.
+// Candidates chooses among the visible groups that have lag, dropouts or a long wait. It calls isVisible on the shards' queues.
 func (s *Service) Candidates(ends Ends, isVisible func(id string) bool, done func(Candidates)) {
 	var running, stopped atomic.Int64
 	coordinator.Survey(s.runtime, func(sh *shard) (all []ranked[*condition.GroupProgress]) {
@@ -119,7 +119,7 @@ func (s *Service) Describe(id string, ends Ends, done func(Candidates)) {
 	}, func(error) { done(Candidates{}) })
 }
 
-// shortlist chooses among a shard's groups. It allocates nothing for a group.
+// shortlist chooses among a shard's groups. It allocates nothing for a group without members.
 func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[uint64][]event, nowMs int64) *groupChoice[string] {
 	choice := newGroupChoice[string]()
 	for id, g := range s.groups {
@@ -133,6 +133,9 @@ func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[
 		if own := events[hashOfName(id)]; len(own) > minDropouts && summarize(id, own, nowMs).Dropouts != nil {
 			c.lag = math.MaxInt64
 		}
+		if s.hasLongWait(g, nowMs) {
+			c.lag = math.MaxInt64
+		}
 		if c.lag > 0 && isVisible(id) {
 			choice.offer(c, g.memberCount() > 0)
 		}
@@ -143,6 +146,7 @@ func (s *shard) shortlist(ends Ends, isVisible func(id string) bool, events map[
 func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) condition.GroupProgress {
 	p := summarize(g.groupID(), events, nowMs)
 	p.Members = g.memberCount()
+	s.addWaits(&p, g, nowMs)
 	list := shortlist[*condition.Backlog]{perOrder: partitionsPerOrder}
 	isFirst := true
 	members := sync.OnceValue(func() *memberProgress { return s.memberProgressOf(g, ends, nowMs) }) // few groups need it

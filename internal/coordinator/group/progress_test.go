@@ -61,7 +61,7 @@ func TestAQuietStuckGroupIsACandidateBesideBusyOnes(t *testing.T) {
 	const nowMs = 1_000_000
 	s := &shard{offsets: newOffsets(), groups: map[string]anyGroup{}}
 	add := func(id string, lag, stillMs int64) {
-		s.groups[id] = &classicGroup{id: id, state: stable, subscribedTopics: map[string]struct{}{"t": {}}, members: []*member{nil}}
+		s.groups[id] = &classicGroup{id: id, state: stable, subscribedTopics: map[string]struct{}{"t": {}}, members: []*member{{}}}
 		if strings.HasPrefix(id, "busy-stopped") {
 			s.groups[id] = &classicGroup{id: id, state: empty}
 		}

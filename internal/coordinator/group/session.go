@@ -73,6 +73,7 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 	}
 	g.logger().Info("Removed a member from its group",
 		"memberId", id, "reason", "session timeout", "sessionTimeoutMs", m.sessionTimeoutMs)
+	g.noteWaitEnd(m.sessionTimer.Elapsed(), s.nowMs())
 	g.respondToJoin(m, joinError("", kerr.UnknownMemberId))
 	g.remove(id)
 	switch {

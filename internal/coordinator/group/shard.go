@@ -41,6 +41,9 @@ func (s *shard) nowMs() int64 { return s.rt.Now().UnixMilli() }
 // Replay (in records.go), ReplayEndTxn, Loaded and Unloaded implement coordinator.State.
 
 func (s *shard) ReplayEndTxn(producerID int64, _ int16, commit bool) error {
+	if s.expirationTimer.Running() { // it starts after the load, whose transactions all look old
+		s.noteTransactionEnd(producerID)
+	}
 	s.offsets.replayEnd(producerID, commit)
 	return nil
 }

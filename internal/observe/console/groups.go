@@ -35,7 +35,7 @@ func (r *request) listGroups(l list[inspect.ListedGroup], f inspect.Filter) grou
 	for _, g := range r.judge(false /* withHistory */).survey.Groups {
 		for _, row := range out.Entries {
 			if row.ID == g.ID && troubleOf(g) != "" {
-				out.Troubles[g.ID], _, _ = strings.Cut(troubleOf(g), " for ") // the group's page names the transaction
+				out.Troubles[g.ID], _, _ = strings.Cut(troubleOf(g), " for ") // the group's page names the member or the transaction
 			}
 		}
 	}
@@ -53,7 +53,7 @@ func troubleOf(g condition.GroupProgress) string {
 	if g.Dropouts != nil {
 		return "keeps rebalancing"
 	}
-	return ""
+	return diagnosis.WaitState(g)
 }
 
 type groupPage struct {

@@ -58,6 +58,7 @@ const (
 	groupBehind         Kind = "group_behind"
 	otherListener       Kind = "other_listener"
 	groupStuck          Kind = "group_stuck"
+	groupWaiting        Kind = "group_waiting"
 	groupBlocked        Kind = "group_blocked"
 	groupRebalancing    Kind = "group_rebalancing"
 	queueStopped        Kind = "queue_stopped"
@@ -106,7 +107,7 @@ type Summary struct {
 
 func summarize(all []Finding) (s Summary) {
 	var phrases []string
-	var rebalancing int
+	var rebalancing, waiting int
 	var stuck []string
 	refused, failing := map[condition.Case]bool{}, map[condition.Case]bool{}
 	how := "being refused"
@@ -126,6 +127,9 @@ func summarize(all []Finding) (s Summary) {
 		if f.Kind == groupRebalancing {
 			rebalancing++
 		}
+		if f.Kind == groupWaiting {
+			waiting++
+		}
 		if f.Kind == groupStuck {
 			stuck = append(stuck, f.Group.ID)
 		}
@@ -138,7 +142,8 @@ func summarize(all []Finding) (s Summary) {
 	if len(stuck) == 1 {
 		stuckGroups = []string{fmt.Sprintf("group %q is stuck", stuck[0])}
 	}
-	counts := slices.Concat(counted(len(refused), "client", how), stuckGroups, counted(rebalancing, "group", "rebalancing again and again"))
+	counts := slices.Concat(counted(len(refused), "client", how), stuckGroups, counted(waiting, "group", "held up"),
+		counted(rebalancing, "group", "rebalancing again and again"))
 	s.Troubles = strings.Join(append(counts, phrases...), ", and ")
 	return s
 }

@@ -200,10 +200,17 @@ func (g *Group) Remove(members ...*member) error {
 func (g *Group) OwnerOf(topic string, partition int32) condition.Owner {
 	t, _ := g.Cluster.TopicByName(topic)
 	if m := g.Holder(membership.Unit{Key: membership.TopicKey(t.ID), Partition: partition}); m != nil {
-		return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+		return asOwner(m)
 	}
 	return condition.Owner{}
 }
+
+func asOwner(m *member) condition.Owner {
+	return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+}
+
+// EachWait visits what the group expects next of each member.
+func (g *Group) EachWait(visit func(condition.Wait)) { g.Group.EachWait(asOwner, visit) }
 
 // ValidateCommit checks the sender of an offset commit.
 func (g *Group) ValidateCommit(c membership.Commit) error {

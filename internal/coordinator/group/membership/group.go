@@ -83,6 +83,8 @@ type Group[M any] struct {
 	replaces []coordinator.Record
 	written  bool
 
+	resumedMs int64 // see ResumedMs
+
 	jobs      int  // that Offload has started and that have not finished
 	assigning bool // one of them computes a target assignment
 }
@@ -188,6 +190,7 @@ func (g *Group[M]) ReplayCurrent(id string, c *Current) {
 		c = &Current{Epoch: LeaveEpoch, PreviousEpoch: LeaveEpoch}
 	}
 	m := g.member(id)
+	g.noteWaitEnd(m.wait().Since)
 	old := m.Current
 	m.Current = *c
 	if g.kind.Shared || old.Assigned.Equal(c.Assigned) && old.Revoking.Equal(c.Revoking) {

@@ -170,6 +170,7 @@ const removalRetry = 500 * time.Millisecond
 
 func (g *Group[M]) removalTimer(m *Member[M], reason string) (t *coordinator.Timer) {
 	t = g.Shard.NewTimer(reason, func() {
+		g.noteWaitEnd(t.Elapsed())
 		if err := g.protocol.Remove(m); err != nil {
 			t.Reset(removalRetry)
 			return

@@ -100,10 +100,17 @@ func (g *Group) SubscribedTo(topic string) bool {
 func (g *Group) OwnerOf(topic string, partition int32) condition.Owner {
 	subtopology, _ := g.readerOf(topic)
 	if m := g.Holder(membership.Unit{Key: subtopology, Partition: partition}); m != nil {
-		return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+		return asOwner(m)
 	}
 	return condition.Owner{}
 }
+
+func asOwner(m *member) condition.Owner {
+	return condition.Owner{Member: m.ID, Client: m.Meta.ClientId, Host: m.Meta.ClientHost}
+}
+
+// EachWait visits what the group expects next of each member.
+func (g *Group) EachWait(visit func(condition.Wait)) { g.Group.EachWait(asOwner, visit) }
 
 // Subscriptions returns the topics that the topology reads.
 func (g *Group) Subscriptions() (topics []string) {
