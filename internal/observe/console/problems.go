@@ -29,8 +29,8 @@ type problem struct {
 	Tone, Title, URL string
 	Reason, Remedy   string
 	Affected         diagnosis.Affected
-	// Command applies the last remedy.
-	Command string `json:",omitempty"`
+	// Preparation applies the first remedy, and Command the last.
+	Preparation, Command string `json:",omitempty"`
 	// PartitionsURL lists all affected partitions.
 	PartitionsURL string `json:",omitempty"`
 	// Row is the finding's row in the table of groups, or nil. With IsOnlyARow, the page shows nothing else of it.
@@ -111,13 +111,20 @@ func (r *request) problemOf(f diagnosis.Finding) problem {
 	case f.Node != nil:
 		p.URL = "/quorum"
 	}
-	if f.Command != nil {
-		p.Command = diagnosis.CommandLine(slices.Concat(f.Command, []string{"--bootstrap-server", r.brokerAddress()})...)
-	}
+	p.Preparation = r.remedyCommand(f.Preparation)
+	p.Command = r.remedyCommand(f.Command)
 	if f.Affected.Partitions > 0 {
 		p.PartitionsURL = "/problems/partitions?of=" + url.QueryEscape(nameOf(f))
 	}
 	return p
+}
+
+// remedyCommand adds the cluster's address to the arguments of a command. It returns "" for none.
+func (r *request) remedyCommand(args []string) string {
+	if args == nil {
+		return ""
+	}
+	return diagnosis.CommandLine(slices.Concat(args, []string{"--bootstrap-server", r.brokerAddress()})...)
 }
 
 // nameOf identifies a finding that has partitions, as in "disk_full-3".

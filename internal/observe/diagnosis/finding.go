@@ -61,6 +61,7 @@ const (
 	groupWaiting        Kind = "group_waiting"
 	groupBlocked        Kind = "group_blocked"
 	groupRebalancing    Kind = "group_rebalancing"
+	transactionHanging  Kind = "transaction_hanging"
 	queueStopped        Kind = "queue_stopped"
 	jobHeld             Kind = "job_held"
 	jobsExpired         Kind = "jobs_expired"
@@ -80,6 +81,8 @@ type Finding struct {
 	// Command has the arguments of the ottla command that applies the last remedy, or is nil. It changes the cluster, so
 	// whoever shows it must add that cluster's address.
 	Command []string
+	// Preparation has the arguments of the command that applies the first remedy, or is nil. It needs the address too.
+	Preparation []string
 	// Next has the arguments of an ottla command that tells more and changes nothing. It is nil if there is no such command.
 	Next []string
 
@@ -225,7 +228,7 @@ func (o *Observation) Diagnose() ([]Finding, Summary) {
 		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.certificateFindings(), o.releaseFindings(), o.protectionFindings())
 	all = groupSymptoms(all)
 	o.countAffected(all)
-	all = append(all, o.applicationFindings()...)
+	all = slices.Concat(all, o.hangingFindings(), o.applicationFindings())
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	summary := summarize(all)
 	if !o.IsVerbose {

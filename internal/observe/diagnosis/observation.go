@@ -29,6 +29,8 @@ type Observation struct {
 	// Listeners are the listeners that the observer does not use itself, and Groups the groups that are behind or keep rebalancing.
 	Listeners []Listener
 	Groups    []condition.GroupProgress
+	// Hanging has the transactions that no coordinator will end.
+	Hanging []condition.HangingTransaction
 	// Protected is the pattern of the protected topics, if the observer may read it.
 	Protected string
 

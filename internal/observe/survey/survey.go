@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -56,7 +57,7 @@ func Take(ctx context.Context, way Way, withApplications bool) *Survey {
 	var groupGaps []string
 	var asking sync.WaitGroup
 	if withApplications {
-		asking.Go(func() { s.Groups, groupGaps = surveyGroups(ctx, way, brokers) })
+		asking.Go(func() { groupGaps = s.surveyGroups(ctx, way, brokers) })
 	}
 	sight := way.Cluster(ctx)
 	asking.Wait()
@@ -92,8 +93,9 @@ func (s *Survey) listNodes(contacts []Contact) {
 	}
 }
 
-// surveyGroups asks each broker for the groups that it coordinates and that are behind. It returns them with what could not be checked.
-func surveyGroups(ctx context.Context, way Way, brokers []diagnosis.Node) (all []condition.GroupProgress, gaps []string) {
+// surveyGroups asks each broker for the groups that it coordinates and that are behind, and for hanging transactions.
+// It returns what could not be checked.
+func (s *Survey) surveyGroups(ctx context.Context, way Way, brokers []diagnosis.Node) (gaps []string) {
 	query := condition.Query{Groups: true}
 	var coordinators []diagnosis.Node
 	for _, b := range brokers {
@@ -118,10 +120,15 @@ func surveyGroups(ctx context.Context, way Way, brokers []diagnosis.Node) (all [
 	}
 	asking.Wait()
 	for i, survey := range surveys {
-		all = append(all, survey.Groups...)
+		s.Groups = append(s.Groups, survey.Groups...)
 		if survey.Gaps != nil {
 			gaps = append(gaps, fmt.Sprintf("of the groups of broker %d, %s", coordinators[i].ID, strings.Join(survey.Gaps, "; ")))
 		}
+		hanging := cmp.Or(survey.Hanging, &condition.HangingSurvey{Gap: "all, because it has not reported them"})
+		s.Hanging = append(s.Hanging, hanging.Transactions...)
+		if hanging.Gap != "" {
+			gaps = append(gaps, fmt.Sprintf("of the transactions that may hang on broker %d, %s", coordinators[i].ID, hanging.Gap))
+		}
 	}
-	return all, gaps
+	return gaps
 }
