@@ -153,6 +153,7 @@ func (n *Node) Stop() {
 	l.node.Shutdown(func() { close(done) })
 	select {
 	case <-done:
+		l.inspector.SaveHistory()
 	case <-l.over:
 	}
 	n.mu.Lock()

@@ -93,3 +93,18 @@ func TestTheLastHourIsThereOnArrival(t *testing.T) {
 	v.await("/topics/orders.json", `{"AtLeast":`, `"Kind":"fencing","Text":"broker 2 was fenced"`, "The samples of broker 2 are missing")
 	v.awaitSeries("/brokers/2.json", "records Produce", func(rates []amount.Of[float64]) bool { return !slices.ContainsFunc(rates, amount.Of[float64].IsKnown) })
 }
+
+func TestTheLastHourSurvivesARestart(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1})
+	tool(t, c, "topics", "--create", "--topic", "orders", "--replica-assignment", "1")
+	for range 2 {
+		produceTo(t, manualClient(t, c), "orders", 0, 2500)
+		c.Nodes[0].Stop()
+		shop.Check(t, c.Nodes[0].Start())
+	}
+	v := openConsole(t, c, "127.0.0.1:0")
+	v.awaitSeries("/overview.json", "records Produce", addsUpTo(5000))
+	v.awaitSeries("/topics/orders.json", "records Produce", addsUpTo(5000))
+}

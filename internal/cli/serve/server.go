@@ -206,7 +206,7 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if !settings.builtIn() && len(web.attrs()) > 0 { // these also serve a node that never becomes ready
 		log.LogAttrs(ctx, slog.LevelInfo, "Listening for HTTP", web.attrs()...)
 	}
-	return runNode(n, faults, signals, func() { welcome(ctx, log, n, settings, web) })
+	return runNode(n, faults, signals, func() { welcome(ctx, log, n, settings, web) }, inspector.SaveHistory)
 }
 
 // canonicalHostname is what listeners without a host are advertised as: the full name of the machine, as name servers know it, else the
@@ -227,7 +227,7 @@ func canonicalHostname() string {
 }
 
 // runNode starts a node and shuts it down at the first signal. A second signal does not wait.
-func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onReady func()) error {
+func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onReady, onShutDown func()) error {
 	failed := make(chan error, 1) // to start, which is no fault once it was told to end
 	// The nodes of a quorum are started one after the other, so a start must not wait for the others.
 	systemd.Started("Loading logs and joining the cluster")
@@ -254,6 +254,7 @@ func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onRead
 	if err := awaitShutdown(done, faults, signals); err != nil {
 		return serverErrors(err)
 	}
+	onShutDown()
 	return exitAfter(sig)
 }
 

@@ -48,11 +48,13 @@ func (i *Inspector) topicRates(context.Context, struct{}) (Rates, error) {
 type sampler struct {
 	n    *node.Node
 	ring samples.Ring
+	file *historyFile
 
 	mu    sync.Mutex
 	timer env.Timer     // nil once it has stopped
 	due   time.Duration // the end of the running interval, on the monotonic clock
 	last  reading
+	ticks int
 	// counted are the unhealthy partitions of countedIn, so that metadata that does not change costs nothing.
 	counted   samples.Partitions
 	countedIn *image.Topics
@@ -74,18 +76,25 @@ func (s *sampler) start(n *node.Node) {
 	now := n.Env().Now()
 	left := now.Truncate(samples.Interval).Add(samples.Interval).Sub(now)
 	s.n = n
+	s.file = openHistoryFile(n, &s.ring)
 	s.due = n.Env().Monotonic() + left
 	s.last.at = s.due - samples.Interval // the node has had no traffic before its start
 	s.timer = n.Env().AfterFunc(left, s.tick)
 }
 
-func (s *sampler) stop() {
+func (s *sampler) stop(withSave bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.timer != nil {
-		s.timer.Stop()
-		s.timer = nil
+	if s.timer == nil {
+		return
 	}
+	s.timer.Stop()
+	s.timer = nil
+	if withSave {
+		s.finishInterval(max(s.n.Env().Monotonic(), s.due)) // the node has no traffic after its stop
+		s.file.requestSave()
+	}
+	close(s.file.requests)
 }
 
 func (s *sampler) tick() {
@@ -95,13 +104,21 @@ func (s *sampler) tick() {
 		return
 	}
 	now := s.n.Env().Monotonic()
+	s.finishInterval(now)
+	s.timer = s.n.Env().AfterFunc(s.due-now, s.tick)
+	s.ticks++
+	if s.ticks%samplesPerSave == 0 {
+		s.file.requestSave()
+	}
+}
+
+func (s *sampler) finishInterval(now time.Duration) {
 	s.due += max(now-s.due, 0).Truncate(samples.Interval)
 	sample, busy := s.take(now)
 	if sample.Elapsed < 2*samples.Interval { // otherwise the process has stood still, which leaves a gap
 		s.ring.Add(s.due, sample, busy)
 	}
 	s.due += samples.Interval
-	s.timer = s.n.Env().AfterFunc(s.due-now, s.tick)
 }
 
 // take returns what has happened since its last call.

@@ -110,7 +110,7 @@ func (i *Inspector) peer(node int32, api int16, lane string) (*peer, error) {
 
 // Close ends the sampling, and closes the connections to other nodes.
 func (i *Inspector) Close() {
-	i.sampler.stop()
+	i.sampler.stop(false /* withSave */)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.closed = true

@@ -29,6 +29,10 @@ func (t Traffic) Minus(earlier Traffic) Traffic {
 	return Traffic{t.RecordsIn - earlier.RecordsIn, t.BytesIn - earlier.BytesIn, t.RecordsOut - earlier.RecordsOut, t.BytesOut - earlier.BytesOut}
 }
 
+func (t Traffic) plus(other Traffic) Traffic {
+	return Traffic{t.RecordsIn + other.RecordsIn, t.BytesIn + other.BytesIn, t.RecordsOut + other.RecordsOut, t.BytesOut + other.BytesOut}
+}
+
 // TopicTraffic is the traffic of one topic.
 type TopicTraffic struct {
 	ID uuid.UUID
@@ -71,6 +75,7 @@ type Partitions struct {
 type Ring struct {
 	mu      sync.Mutex
 	entries []entry        // the oldest first
+	earlier []entry        // those of the node's earlier processes
 	busy    []TopicTraffic // all topics of the newest sample
 }
 
@@ -92,14 +97,48 @@ func (r *Ring) Add(end time.Duration, s Sample, busy []TopicTraffic) {
 	}
 	r.entries = append(r.entries, e)
 	r.busy = busy
+	r.earlier = slices.DeleteFunc(r.earlier, func(old entry) bool { return old.hasExpired(end) })
+}
+
+func (e *entry) hasExpired(now time.Duration) bool { return now-e.end >= time.Hour }
+
+// all returns the entries of this process after those of earlier ones, with one entry for the interval of a quick restart.
+func (r *Ring) all(now time.Duration) []entry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	earlier := slices.DeleteFunc(slices.Clone(r.earlier), func(e entry) bool { return e.hasExpired(now) })
+	own := slices.Clone(r.entries)
+	if len(earlier) > 0 && len(own) > 0 && (own[0].end-earlier[len(earlier)-1].end).Abs() < Interval/2 {
+		own[0].absorb(earlier[len(earlier)-1])
+		earlier = earlier[:len(earlier)-1]
+	}
+	return append(earlier, own...)
+}
+
+// absorb adds what an earlier process has counted in the same interval. It changes no slice that e shares.
+func (e *entry) absorb(other entry) {
+	e.Traffic = e.plus(other.Traffic)
+	e.ReplicatedIn += other.ReplicatedIn
+	e.WriteMedian = slices.MaxFunc([]amount.Of[time.Duration]{e.WriteMedian, other.WriteMedian}, amount.Compare)
+	e.WriteP99 = slices.MaxFunc([]amount.Of[time.Duration]{e.WriteP99, other.WriteP99}, amount.Compare)
+	e.Serving = max(e.Serving, other.Serving)
+	e.IsServing = e.IsServing || other.IsServing
+	e.isCut = e.isCut || other.isCut
+	e.topics = slices.Clone(e.topics)
+	for _, t := range other.topics {
+		if at := slices.IndexFunc(e.topics, func(own TopicTraffic) bool { return own.ID == t.ID }); at >= 0 {
+			e.topics[at].Traffic = t.plus(e.topics[at].Traffic)
+		} else {
+			e.topics = append(e.topics, t)
+		}
+	}
 }
 
 // Read returns the samples, the oldest first. With the id of a topic, they have only that topic's traffic.
 func (r *Ring) Read(now time.Duration, topic uuid.UUID) []Sample {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := make([]Sample, len(r.entries))
-	for i, e := range r.entries {
+	entries := r.all(now)
+	all := make([]Sample, len(entries))
+	for i, e := range entries {
 		all[i] = e.Sample
 		if topic != uuid.Zero {
 			all[i] = e.of(topic)

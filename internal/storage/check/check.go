@@ -160,7 +160,7 @@ func (c *checker) checkTopFile(name string) {
 		if epoch, _, err := checkpoint.ReadCleanShutdown(c.fsys, c.dir); !c.reportIfError(path, err) && epoch < -1 {
 			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
-	case layout.LockFile, space.BallastFile:
+	case layout.LockFile, space.BallastFile, layout.SamplesFile:
 	case layout.KeptRecordsFile:
 		if _, err := kept.ReadTimes(c.fsys, c.dir); err != nil {
 			c.note(path, -1, "is unreadable, so the next start counts the age of kept records from then: %v", err)

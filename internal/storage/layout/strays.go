@@ -26,6 +26,9 @@ const (
 // KeptRecordsFile is in a log directory that has kept records, and says since when each is kept. Kafka ignores it.
 const KeptRecordsFile = "ottla-kept-records"
 
+// SamplesFile has the data of the console's charts. It may be lost at any time, and Kafka ignores it.
+const SamplesFile = "ottla-samples"
+
 // IsKeptFile reports whether a file has records that a node keeps for the operator, and does not serve.
 func IsKeptFile(name string) bool {
 	return slices.Contains([]string{AsideSuffix, SavedSuffix, UnverifiedSuffix}, filepath.Ext(name))
