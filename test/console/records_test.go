@@ -164,3 +164,22 @@ func TestOneRecord(t *testing.T) {
 	v.await(base+"1.json", `[{"Group":"ahead","Offset":2,"Passed":true},{"Group":"behind","Offset":1,"Passed":false}]`)
 	v.await(base+"1", ">passed<", ">not yet<")
 }
+
+func TestASearchUpToATimeNamesWhatItHasNotRead(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1})
+	v, client := openConsole(t, c, "127.0.0.1:0"), shop.Client(t, c.BootstrapServers())
+	shop.CreateTopic(t, client, "orders", 1, "retention.ms=-1")
+	for n, ms := range []int64{1000, 9000, 2000, 9000} {
+		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.UnixMilli(ms), Key: fmt.Append(nil, "k", n)}).FirstErr())
+	}
+	const path = "/topics/orders/records.json?q=k&time=5000"
+	late := data[struct{ Late string }](v, path, "the offsets 1 to 3 of partition 0").Late
+	if got := slices.Concat(v.keys(path), v.keys(late)); !slices.Equal(got, []string{"k0", "k2"}) {
+		t.Errorf("the two searches find %v", got)
+	}
+	v.await("/topics/orders/records?q=k2&time=5000", "Search them")
+	v.lacks("/topics/orders/records?q=k2&time=5000", "reached the start")
+	v.await("/topics/orders/records?q=k2&time=9000", "reached the start")
+	v.refuses(http.StatusBadRequest, "/topics/orders/records?late=1", "give late=1 and a time")
+}

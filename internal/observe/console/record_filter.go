@@ -21,18 +21,18 @@ const (
 )
 
 // recordFilter is the state of a topic's records page, as its URL has it.
-type recordFilter struct{ Search, Partition, Offset, Time, Cursor string }
+type recordFilter struct{ Search, Partition, Offset, Time, Late, Cursor string }
 
 func newRecordFilter(q url.Values) recordFilter {
 	trimmed := func(key string) string { return strings.TrimSpace(q.Get(key)) }
-	return recordFilter{q.Get("q"), trimmed("partition"), trimmed("offset"), trimmed("time"), q.Get("cursor")}
+	return recordFilter{q.Get("q"), trimmed("partition"), trimmed("offset"), trimmed("time"), q.Get("late"), q.Get("cursor")}
 }
 
 func (f recordFilter) startsAtNewest() bool { return f.Offset == "" && f.Time == "" && f.Cursor == "" }
 
 // scan returns the scan of all chosen partitions, or what is wrong with the filter.
 func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
-	s := search.Scan{Topic: t.Name, Text: []byte(f.Search), UntilMs: search.Newest}
+	s := search.Scan{Topic: t.Name, Text: []byte(f.Search), UntilMs: search.Newest, IsLate: f.Late != ""}
 	if len(f.Search) > maxSearchTextBytes {
 		return s, fmt.Errorf("the search text has %d bytes, and the limit is %d", len(f.Search), maxSearchTextBytes)
 	}
@@ -40,6 +40,8 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 	switch {
 	case f.Offset != "" && f.Time != "":
 		return s, errors.New("give an offset or a time, not both")
+	case s.IsLate && (f.Late != "1" || f.Time == ""):
+		return s, errors.New("to find the records that arrived late, give late=1 and a time")
 	case f.Offset != "":
 		offset, err := parseOffset(f.Offset)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,9 +34,11 @@ type recordListPage struct {
 	Scanned scanProgress
 	Older   string // the URL that continues the listing or the search
 	Newest  string
-	Pinned  string `json:"-"` // the URL at which these records stay while newer ones arrive
-	Notes   []string
-	Gaps    []string
+	// Unread names the offsets that a time has left out, and Late is the URL that searches them.
+	Unread, Late string `json:",omitempty"`
+	Pinned       string `json:"-"` // the URL at which these records stay while newer ones arrive
+	Notes        []string
+	Gaps         []string
 }
 
 // scanProgress says how far a page got.
@@ -56,7 +59,9 @@ type recordLine struct {
 	URL                 string
 }
 
-func (r *request) isSearch() bool { return r.http.Pattern == recordListRoute && r.query.Get("q") != "" }
+func (r *request) isSearch() bool {
+	return r.http.Pattern == recordListRoute && (r.query.Get("q") != "" || r.query.Get("late") != "")
+}
 
 func (r *request) recordList(t *image.Topic) page {
 	f := newRecordFilter(r.query)
@@ -71,6 +76,9 @@ func (r *request) recordList(t *image.Topic) page {
 	if f.Time != "" {
 		p.note(time.UnixMilli(s.UntilMs).UTC().Format("Up to 2006-01-02 15:04:05.000 UTC."))
 	}
+	if s.IsLate {
+		p.note("This page has only the records that arrived late: after a record with a newer timestamp than that.")
+	}
 	p.noteUnknownParameters(r.query)
 	s = r.scanLeaders(t, s)
 	p.addHits(s.Hits)
@@ -80,8 +88,11 @@ func (r *request) recordList(t *image.Topic) page {
 	if slices.ContainsFunc(s.Positions, func(at search.Position) bool { return at.HasMore() }) {
 		p.Older = r.with("cursor", cursorOf(s.Positions))
 	}
+	if f.Late == "" {
+		p.addUnread(r, s.Positions)
+	}
 	if !f.startsAtNewest() {
-		p.Newest = r.without("cursor", "offset", "time")
+		p.Newest = r.without("cursor", "offset", "time", "late")
 	} else {
 		p.Pinned = r.with("cursor", cursorOf(startsOf(s.Positions)))
 	}
@@ -184,7 +195,7 @@ func (p *recordListPage) addProgress(s search.Scan) {
 	for _, at := range s.Positions {
 		if at.Opened && at.Error == "" {
 			p.Scanned.Partitions++
-			p.Scanned.OffsetsLeft += max(at.Before-at.LocalStart, 0)
+			p.Scanned.OffsetsLeft += at.OffsetsLeft()
 		}
 	}
 }
@@ -196,7 +207,7 @@ func (p *recordListPage) addOmissions(positions []search.Position) {
 	for _, at := range positions {
 		if at.Error != "" {
 			byError[at.Error] = append(byError[at.Error], at.Partition)
-		} else if !at.HasMore() && at.LogStart < at.LocalStart {
+		} else if !at.HasMore() && max(at.LogStart, at.Floor) < at.LocalStart {
 			remote = append(remote, at.Partition)
 		}
 	}
@@ -206,6 +217,29 @@ func (p *recordListPage) addOmissions(positions []search.Position) {
 	if len(remote) > 0 {
 		p.note("Older records of " + partitionNames(remote) + " are in remote storage, which the console neither lists nor searches. The command below reads them.")
 	}
+}
+
+// addUnread names the offsets from each partition's first record after the chosen time on. A record that arrived late can be
+// among them, but reading them all would make an old time slow.
+func (p *recordListPage) addUnread(r *request, positions []search.Position) {
+	const maxNamed = 5
+	var ranges []string
+	for _, at := range positions {
+		if at.Later > 0 {
+			ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", at.HighWatermark-at.Later, at.HighWatermark-1, at.Partition))
+		}
+	}
+	if ranges == nil {
+		return
+	}
+	if more := len(ranges) - maxNamed; more > 0 {
+		ranges = append(ranges[:maxNamed], "and the later ones of "+plural(more, "further partition"))
+	}
+	p.Unread = "Not read: the offsets " + strings.Join(ranges, ", ") + ". They begin with a newer record, but a record that arrived late can be among them."
+	q := r.http.URL.Query()
+	q.Del("cursor")
+	q.Set("late", "1")
+	p.Late = (&url.URL{Path: r.http.URL.Path, RawQuery: q.Encode()}).String()
 }
 
 // heldBack names the partitions whose newest records stay above the high watermark. A producer with acks=1
@@ -228,7 +262,7 @@ func (r *request) heldBack(t *image.Topic, positions []search.Position) string {
 // noteUnknownParameters names the first one, which the viewer may take for a filter.
 func (p *recordListPage) noteUnknownParameters(query url.Values) {
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if !slices.Contains([]string{"q", "partition", "offset", "time", "cursor", "format"}, name) {
+		if !slices.Contains([]string{"q", "partition", "offset", "time", "late", "cursor", "format"}, name) {
 			p.note(fmt.Sprintf("The parameter %.50q has no effect. The filters are q, partition, offset and time.", name))
 			return
 		}

@@ -45,6 +45,7 @@ func Attach(n *node.Node) *Inspector {
 		i.slots[name] = make(chan struct{}, maxRunning)
 	}
 	i.slots[searchStep.name] = make(chan struct{}, 1) // all searches together get one CPU
+	i.slots[lateStep.name] = i.slots[searchStep.name]
 	i.sampler.start(n)
 	n.Server().OnInspect(i.serve)
 	n.Server().OnReport(i.serveReport)

@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -93,13 +94,19 @@ func (i *Inspector) records(ctx context.Context, at RecordRange) (RecordPage, er
 	if log == nil {
 		return RecordPage{}, kerr.NotLeaderOrFollower
 	}
+	return readPage(ctx, log, at)
+}
+
+func readPage(ctx context.Context, log replica.Log, at RecordRange) (RecordPage, error) {
 	p := RecordPage{LogStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark()}
 	p.Remote = max(p.LogStart-log.StartOffset(), 0)
 	end := p.HighWatermark
 	if at.Before > 0 {
 		end = min(end, at.Before)
 	}
+	budget := maxBatch
 	if at.Offset < 0 || at.Before > 0 {
+		budget = math.MaxInt // StartBefore has its own. A page that ended early would leave records out between it and the newer one.
 		var err error
 		if at.Offset, err = search.StartBefore(log, end, RecordsPerPage); err != nil {
 			return p, err
@@ -107,10 +114,14 @@ func (i *Inspector) records(ctx context.Context, at RecordRange) (RecordPage, er
 	}
 	p.First = max(min(at.Offset, end), p.LogStart)
 	p.Next = p.First
-	for read := 0; p.Next < end && len(p.Records) < RecordsPerPage && read < maxBatch && ctx.Err() == nil; {
+	for read := 0; p.Next < end && len(p.Records) < RecordsPerPage && read < budget && ctx.Err() == nil; {
 		batch, size, err := readBatch(log, p.Next, maxBatch)
-		if err != nil || batch == nil {
+		if err != nil {
 			return p, err
+		}
+		if batch == nil || (!batch.IsLegacy() && batch.BaseOffset() >= end) { // compaction has removed the rest of the page
+			p.Next = end
+			break
 		}
 		read += len(batch) + p.add(batch, size, end, aborted(log, batch))
 	}
@@ -169,7 +180,11 @@ func (p *RecordPage) add(b record.Batch, size int, end int64, aborted bool) (dec
 		if b.Compression() != record.None {
 			decompressed += len(r.Key) + len(r.Value)
 		}
-		if len(p.Records) == RecordsPerPage || r.Offset >= end {
+		if r.Offset >= end {
+			p.Next = end
+			return decompressed
+		}
+		if len(p.Records) == RecordsPerPage {
 			return decompressed
 		}
 		if r.Offset >= p.Next {

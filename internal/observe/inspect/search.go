@@ -13,9 +13,11 @@ import (
 // has left gets no further query.
 const stepTime = 50 * time.Millisecond
 
-// These advance a scan by one step. They are two queries, so that no listing waits behind searches.
+// These advance a scan by one step. They are separate queries, so that no listing waits behind searches, and so that
+// a leader that knows no late records says so.
 var (
 	listStep   = defineOnBroker("list-records", (*Inspector).step).onOwnConnection()
+	lateStep   = defineOnBroker("late-records", (*Inspector).step).onOwnConnection()
 	searchStep = defineOnBroker("search-records", (*Inspector).step).onOwnConnection()
 )
 
@@ -23,7 +25,9 @@ var (
 // progress so far.
 func (i *Inspector) Scan(ctx context.Context, leader int32, s search.Scan, deadline time.Time) (search.Scan, error) {
 	query := searchStep
-	if len(s.Text) == 0 {
+	if s.IsLate {
+		query = lateStep
+	} else if len(s.Text) == 0 {
 		query = listStep
 	}
 	for !s.Ended() && time.Now().Before(deadline) && ctx.Err() == nil {

@@ -54,14 +54,19 @@ func (r *reader) advance(log *storage.Log, p *Position) error {
 func (r *reader) open(log *storage.Log, p *Position) error {
 	p.HighWatermark = log.HighWatermark()
 	p.LogEnd = log.EndOffset()
-	if p.Before == Newest && r.scan.UntilMs != Newest {
+	if r.scan.UntilMs != Newest {
 		later, ok, err := log.OffsetForTimestamp(r.scan.UntilMs + 1)
 		if err != nil {
 			return err
 		}
 		if ok {
-			p.Before = later.Offset
+			p.Later = max(p.HighWatermark-later.Offset, 0)
 		}
+	}
+	if r.scan.IsLate {
+		p.Floor = p.HighWatermark - p.Later
+	} else if p.Before == Newest {
+		p.Before = p.HighWatermark - p.Later
 	}
 	p.Before = min(p.Before, p.HighWatermark)
 	p.Rank = Newest
@@ -74,8 +79,8 @@ func (r *reader) open(log *storage.Log, p *Position) error {
 // start of the log. A log can only be read forwards, so lastRegion begins span offsets earlier and corrects
 // that guess. It moves p.Before over offsets that compaction has removed.
 func lastRegion(log *storage.Log, p *Position, span int64, maxBytes int) (storage.Slice, error) {
-	for p.Before > p.LocalStart {
-		span = min(max(span, 1), p.Before-p.LocalStart, maxSpan)
+	for p.OffsetsLeft() > 0 {
+		span = min(max(span, 1), p.OffsetsLeft(), maxSpan)
 		region, err := log.ReadAhead(p.Before-span, maxBytes, true, p.Before)
 		switch {
 		case err != nil:
@@ -166,10 +171,13 @@ func (r *reader) load(region storage.Slice, buf []byte) error {
 func (r *reader) examine(log *storage.Log, p *Position, b record.Batch) {
 	found := 0
 	err := eachRecord(b, func(rec *record.Record) {
-		if b.IsControl() || rec.Offset < p.LocalStart || rec.Offset >= p.Before {
+		if b.IsControl() || rec.Offset < p.lowest() || rec.Offset >= p.Before {
 			return
 		}
 		r.scan.Records++
+		if r.scan.IsLate && rec.Timestamp > r.scan.UntilMs {
+			return
+		}
 		if r.matches[found%len(r.matches)].match(rec, r.scan.Text) {
 			found++
 		}
@@ -193,7 +201,7 @@ func (r *reader) examine(log *storage.Log, p *Position, b record.Batch) {
 // skip moves p below a batch that cannot be opened, and lists the batch in place of its records.
 func (r *reader) skip(p *Position, header record.Batch, cause error) {
 	p.Before = min(header.BaseOffset(), p.Before-1)
-	r.add(p, Hit{Offset: max(p.Before, p.LocalStart), Timestamp: header.MaxTimestamp(), Unreadable: unreadable(header, cause)})
+	r.add(p, Hit{Offset: max(p.Before, p.lowest()), Timestamp: header.MaxTimestamp(), Unreadable: unreadable(header, cause)})
 }
 
 func unreadable(header record.Batch, cause error) string {

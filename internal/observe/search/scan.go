@@ -20,7 +20,9 @@ type Scan struct {
 	Topic string
 	Text  []byte // empty for all records
 	// UntilMs makes a partition whose Before is Newest start before its first record with a later timestamp.
-	UntilMs  int64
+	UntilMs int64
+	// IsLate selects the offsets that UntilMs otherwise leaves out, and there the records up to that time.
+	IsLate   bool  `json:",omitempty"`
 	MaxBytes int64 // only the read that finds the first record may exceed it
 
 	Positions []Position
@@ -41,6 +43,8 @@ type Position struct {
 	Opened                              bool // the following fields are set
 	LogStart, LocalStart, HighWatermark int64
 	LogEnd                              int64
+	Later                               int64 // the offsets from the first record after UntilMs to the high watermark
+	Floor                               int64 // a scan of late records ends here
 	NextMs                              int64 // the largest timestamp of the batch below Before
 	Rank                                int64 // of the last hit
 	Span                                int64 // offsets that the next read tries to cover
@@ -48,7 +52,12 @@ type Position struct {
 }
 
 // HasMore reports whether a further page can read something.
-func (p *Position) HasMore() bool { return p.Error == "" && (!p.Opened || p.Before > p.LocalStart) }
+func (p *Position) HasMore() bool { return p.Error == "" && (!p.Opened || p.OffsetsLeft() > 0) }
+
+// OffsetsLeft counts the offsets of an opened partition that further pages would read.
+func (p *Position) OffsetsLeft() int64 { return max(p.Before-p.lowest(), 0) }
+
+func (p *Position) lowest() int64 { return max(p.LocalStart, p.Floor) }
 
 // nextRank estimates the rank of the partition's next hit.
 func (p *Position) nextRank() int64 { return min(p.NextMs, p.Rank) }

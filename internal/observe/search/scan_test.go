@@ -63,10 +63,10 @@ func fill(t *testing.T, log *storage.Log, random *rand.Rand, oddTimes bool) map[
 }
 
 // allPages reads the logs as if two brokers led them.
-func allPages(t *testing.T, logs []*storage.Log, text string, maxBytes int64, pause func() bool) (hits []Hit) {
+func allPages(t *testing.T, logs []*storage.Log, wanted Scan, pause func() bool) (hits []Hit) {
 	before := slices.Repeat([]int64{Newest}, len(logs))
 	for more := true; more; {
-		scans := slices.Repeat([]Scan{{Text: []byte(text), UntilMs: Newest, MaxBytes: maxBytes}}, 2)
+		scans := slices.Repeat([]Scan{wanted}, 2)
 		for i := range logs {
 			scans[i%2].Positions = append(scans[i%2].Positions, Position{Partition: int32(i), Before: before[i]})
 		}
@@ -100,7 +100,7 @@ func TestPagesHaveEachMatchOnce(t *testing.T) {
 		for _, text := range []string{"", "7", "x42", "absent"} {
 			for _, maxBytes := range []int64{1, 1 << 30} {
 				name := fmt.Sprintf("seed %d, text %q, %d bytes", seed, text, maxBytes)
-				hits := allPages(t, logs, text, maxBytes, func() bool { return random.IntN(3) == 0 })
+				hits := allPages(t, logs, Scan{Text: []byte(text), UntilMs: Newest, MaxBytes: maxBytes}, func() bool { return random.IntN(3) == 0 })
 				if !oddTimes && maxBytes > 1 && !slices.IsSortedFunc(hits, func(a, b Hit) int { return int(b.Timestamp - a.Timestamp) }) {
 					t.Errorf("%s: the newest is not first", name)
 				}
@@ -116,6 +116,31 @@ func TestPagesHaveEachMatchOnce(t *testing.T) {
 						t.Fatalf("%s: partition %d has %v, want %v", name, i, got[i], want)
 					}
 				}
+			}
+		}
+	}
+}
+
+func TestTheLateScanHasWhatATimeLeavesOut(t *testing.T) {
+	never := func() bool { return false }
+	for seed := range uint64(4) {
+		logs := []*storage.Log{openLog(t)}
+		fill(t, logs[0], rand.New(rand.NewPCG(seed, 0)), seed > 0)
+		all := allPages(t, logs, Scan{UntilMs: Newest, MaxBytes: 1 << 30}, never)
+		for _, untilMs := range []int64{0, 9, 17, 300, 1e9} {
+			var want, got []int64
+			for _, h := range all {
+				if h.Timestamp <= untilMs {
+					want = append(want, h.Offset)
+				}
+			}
+			for _, isLate := range []bool{true, false} {
+				for _, h := range allPages(t, logs, Scan{UntilMs: untilMs, IsLate: isLate, MaxBytes: 50_000}, never) {
+					got = append(got, h.Offset)
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("seed %d, up to %d: got %v, want %v", seed, untilMs, got, want)
 			}
 		}
 	}
@@ -145,7 +170,7 @@ func TestOnlyTheFirstBatchExceedsTheBudget(t *testing.T) {
 		if len(s.Hits) != want || s.Complete || !s.Ended() {
 			t.Errorf("a budget of %d bytes: %d hits in %d bytes, complete: %t", maxBytes, len(s.Hits), s.Bytes, s.Complete)
 		}
-		if hits := allPages(t, []*storage.Log{log}, "", maxBytes, never); len(hits) != 4 {
+		if hits := allPages(t, []*storage.Log{log}, Scan{UntilMs: Newest, MaxBytes: maxBytes}, never); len(hits) != 4 {
 			t.Errorf("a budget of %d bytes: %d hits on all pages", maxBytes, len(hits))
 		}
 	}
@@ -169,7 +194,7 @@ func TestMissingRecordsAreExplained(t *testing.T) {
 			t.Errorf("offset %d: %q, %v", offset, d.Missing, err)
 		}
 	}
-	hits := allPages(t, []*storage.Log{log}, "value", 1<<20, func() bool { return false })
+	hits := allPages(t, []*storage.Log{log}, Scan{Text: []byte("value"), UntilMs: Newest, MaxBytes: 1 << 20}, func() bool { return false })
 	if len(hits) != 2 || hits[0].Unreadable == "" || hits[1].Offset != 2 {
 		t.Errorf("the hits are %+v", hits)
 	}

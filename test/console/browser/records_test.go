@@ -32,6 +32,26 @@ func TestRecords(t *testing.T) {
 	}
 }
 
+func TestALateRecordIsOneClickAway(t *testing.T) {
+	console, bootstrap := startCluster(t, t.TempDir())
+	_, view := startBrowser(t, console)
+	client := shop.Client(t, bootstrap)
+	shop.CreateTopic(t, client, "orders", 1, "retention.ms=-1")
+	for n, ms := range []int64{1000, 9000, 2000, 9000} {
+		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.UnixMilli(ms), Key: fmt.Append(nil, "order-", n)}).FirstErr())
+	}
+	view.open("/topics/orders/records?q=order-2&time=5000")
+	view.await("#unread", "the offsets 1 to 3 of partition 0")
+	if view.eval(`document.querySelector("#unread a").getBoundingClientRect().height > 0`) != "true" {
+		t.Error("the link to the later offsets is not drawn")
+	}
+	view.inspect("records-unread")
+	view.click("#unread a")
+	view.await("#record-0-2", "order-2")
+	view.await("#progress", "has read all later offsets")
+	view.inspect("records-late")
+}
+
 func (b tab) click(selector string) {
 	b.t.Helper()
 	b.await(selector)
