@@ -83,12 +83,11 @@ func TestTheSettingLimitsTheProduceRequestsInProgress(t *testing.T) {
 		hasSlowFollower    bool
 	}{
 		{"", 1000, 32, false}, {"", 10_000, 14, false}, {"", 50_000, 6, false}, {"", 1000, 1, true},
-		{"ottla.log.journal.enable=false", 1000, 6, false},
 		{key + "1", 1000, 1, false}, {key + "6", 1000, 6, false}, {key + "32", 10_000, 32, false},
 	} {
 		setting, want := c.setting, c.want
 		entries, _ := config.ParseProperties("server.properties", []byte("process.roles=broker\nnode.id=1\n"+
-			"controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=c:9093\nottla.log.journal.enable=true\n"+setting))
+			"controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=c:9093\n"+setting))
 		cfg, err := config.New(entries)
 		if err != nil {
 			t.Fatal(err)

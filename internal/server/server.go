@@ -51,8 +51,7 @@ type Options struct {
 	// MaxProducesInFlight, if positive, replaces MaxInFlight for Produce. Behind a slow follower, a write waits
 	// for that many requests of every other producer. An idempotent producer sends up to five.
 	MaxProducesInFlight int
-	// ExemptsSmallProduces lifts MaxProducesInFlight while a connection's requests are small. It pays only with a
-	// journal, and each further request can time out and be stored twice.
+	// ExemptsSmallProduces lifts MaxProducesInFlight while a connection's requests are small.
 	ExemptsSmallProduces bool
 	MaxInFlightBytes     int
 
@@ -74,7 +73,7 @@ func OptionsFrom(n *config.Node) Options {
 		MaxRequest: n.Int("socket.request.max.bytes"),
 		SendBuffer: n.SocketBuffer("socket.send.buffer.bytes"), ReceiveBuffer: n.SocketBuffer("socket.receive.buffer.bytes"),
 		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID, Settings: n,
-		MaxProducesInFlight: n.Int(producesKey), ExemptsSmallProduces: !limitsProduces && n.Bool("ottla.log.journal.enable"),
+		MaxProducesInFlight: n.Int(producesKey), ExemptsSmallProduces: !limitsProduces,
 	}
 	if _, given := n.Given("socket.listen.backlog.size"); given {
 		o.Backlog = n.Int("socket.listen.backlog.size")
