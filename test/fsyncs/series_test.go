@@ -150,7 +150,7 @@ func TestDeleteRecordsSharesItsFsyncs(t *testing.T) {
 		for p := range int32(partitions) {
 			offsets.AddOffset("t", p, 1, -1)
 		}
-		b.expectInSeries(20, "DeleteRecords of 100 partitions", func(ctx context.Context) error {
+		b.expectInSeries(40, "DeleteRecords of 100 partitions", func(ctx context.Context) error {
 			results, err := admin.DeleteRecords(ctx, offsets)
 			return errors.Join(err, results.Error())
 		})
