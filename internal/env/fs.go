@@ -55,6 +55,8 @@ type FS interface {
 	IsNoSpace(err error) bool
 	// IsNameTooLong reports whether a call has failed because a file name or a path is too long.
 	IsNameTooLong(err error) bool
+	// IsFileTooLarge reports whether a call has failed because of a limit on the size of one file.
+	IsFileTooLarge(err error) bool
 	// FileLimit returns the number of files and sockets that the process may have open.
 	FileLimit() int
 }

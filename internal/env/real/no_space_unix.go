@@ -12,3 +12,5 @@ func (osFS) IsNoSpace(err error) bool {
 }
 
 func (osFS) IsNameTooLong(err error) bool { return errors.Is(err, syscall.ENAMETOOLONG) }
+
+func (osFS) IsFileTooLarge(err error) bool { return errors.Is(err, syscall.EFBIG) }

@@ -14,3 +14,5 @@ func (osFS) IsNoSpace(err error) bool {
 func (osFS) IsNameTooLong(err error) bool {
 	return errors.Is(err, windows.ERROR_FILENAME_EXCED_RANGE) || errors.Is(err, windows.ERROR_INVALID_NAME)
 }
+
+func (osFS) IsFileTooLarge(err error) bool { return errors.Is(err, windows.ERROR_FILE_TOO_LARGE) }

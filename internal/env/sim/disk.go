@@ -483,6 +483,8 @@ func (f fileSystem) IsNoSpace(err error) bool { return errors.Is(err, syscall.EN
 
 func (f fileSystem) IsNameTooLong(err error) bool { return errors.Is(err, syscall.ENAMETOOLONG) }
 
+func (f fileSystem) IsFileTooLarge(err error) bool { return errors.Is(err, syscall.EFBIG) }
+
 func (f fileSystem) FileLimit() int { return math.MaxInt32 }
 
 // info implements fs.FileInfo.

@@ -2,12 +2,10 @@ package logdir
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -199,7 +197,7 @@ func (m *Manager) createJournal(d *directory) (*journal.Journal, error) {
 		OnFull: func(cause string) { m.reportFullJournal(d, cause) },
 	}
 	j, err := journal.Create(m.env, options)
-	if errors.Is(err, syscall.EFBIG) {
+	if m.fsys.IsFileTooLarge(err) {
 		m.env.Logger().Warn("The limit on a file's size keeps the journal from growing, which slows writes to thousands of partitions; raise ulimit -f",
 			"dir", d.Path, "wantedBytes", options.Bytes)
 		options.Bytes = options.FixedBytes
