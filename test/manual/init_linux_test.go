@@ -160,7 +160,7 @@ func TestInitWithAGrownSingleNode(t *testing.T) {
 	n.admin("ssh kafka-1 sh kafka-1/install.sh --dir node/", "The node runs")
 	n.switchOff("kafka-1")
 	n.boot("kafka-1")
-	n.admin("ottla init kafka-2 kafka-3")
+	n.admin("ottla init --add kafka-2 kafka-3")
 	n.refused(n.install("kafka-1"), "would found an empty cluster")
 	n.admin(`printf '%s\n' controller.quorum.bootstrap.servers=kafka-1:9093,kafka-2:9093,kafka-3:9093 controller.quorum.auto.join.enable=true >>kafka-1/server.properties`)
 	n.admin(n.install("kafka-1"), "once all other controllers run")

@@ -27,17 +27,18 @@ Each HOST is the name or IP address by which the other nodes and the clients rea
 controllers, and further ones are brokers. One host gives a single node. The cluster has TLS on every listener, SCRAM for
 applications, ACLs, three replicas, and an fsync before each acknowledgement.
 
-Run it again in that directory to add brokers, or without a new host to renew all certificates, which last a year. It keeps
-the CA, the ids and your edits. A new broker gets a copy of the last broker's server.properties.`,
+In that directory, run it with --add to add brokers, or without a new host to renew all certificates, which last a year. It keeps
+the CA, the ids and your edits. A new broker gets a copy of the last broker's server.properties. A second cluster needs its own --dir.`,
 		Example: `  ottla init kafka-1 kafka-2 kafka-3
   ottla init --controllers ctl-1,ctl-2,ctl-3 kafka-1 kafka-2 kafka-3 --rack kafka-1=a,kafka-2=b,kafka-3=c
-  ottla init kafka-4    # in the directory: add a broker
-  ottla init            # in the directory: renew the certificates`,
+  ottla init --add kafka-4    # in the directory: add a broker
+  ottla init                  # in the directory: renew the certificates`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return runInit(s, cmd, args) },
 	}
 	f := cmd.Flags()
 	f.String("dir", "", "the `directory` to write (default: the current one if it is from ottla init, else "+defaultDir+")")
+	f.Bool("add", false, "add each HOST as a broker to the cluster of an existing directory")
 	f.StringSlice("controllers", nil, "three or five `hosts` that are only controllers; each HOST is then only a broker")
 	f.StringSlice("rack", nil, "a broker's rack or zone, as `HOST=RACK`; give one for each broker, or none")
 	f.StringSlice("name", nil, "a further name or IP address for a host's certificate, as `HOST=NAME`")

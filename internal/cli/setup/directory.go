@@ -10,10 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/security/certs"
@@ -64,6 +66,10 @@ type directory struct {
 func writeDirectory(path string, r *request, now time.Time) (*directory, error) {
 	d := &directory{path: path, isNew: !exists(filepath.Join(path, layoutFile))}
 	if d.isNew { // so that a refused command line leaves no directory behind
+		if r.adds {
+			return nil, fmt.Errorf("--add: %s has no %s, so there is no cluster to add to; run this command in the cluster's directory, "+
+				"or name that with --dir. To create a cluster, leave out --add", path, layoutFile)
+		}
 		_, err := new(layout).extend(r)
 		if err != nil {
 			return nil, err
@@ -115,6 +121,9 @@ func (d *directory) prepare(r *request, now time.Time) (err error) {
 	if d.notAfter.After(d.authority.NotAfter()) {
 		d.notAfter = d.authority.NotAfter()
 	}
+	if err := d.checkIntent(r); err != nil {
+		return err
+	}
 	model := d.readModel()
 	if d.added, err = d.extend(r); err != nil {
 		return err
@@ -148,6 +157,21 @@ func (d *directory) prepare(r *request, now time.Time) (err error) {
 	}
 	if renewsAll || !exists(d.file(adminFile)) {
 		return d.planAdmin()
+	}
+	return nil
+}
+
+// checkIntent keeps the hosts of a second cluster from joining the one whose directory happens to be here.
+func (d *directory) checkIntent(r *request) error {
+	newHosts := slices.DeleteFunc(slices.Concat(r.controllers, r.hosts), func(name string) bool { return d.host(name) != nil })
+	switch {
+	case d.isNew:
+	case r.adds && len(newHosts) == 0:
+		return command.Usagef("--add names no host that is new to cluster %s; to renew the certificates, leave out --add", d.ClusterID)
+	case !r.adds && len(newHosts) > 0:
+		return fmt.Errorf("the directory %q already has cluster %s, without %s. To add brokers to that cluster, use --add; "+
+			"to create another cluster, name a new directory with --dir; to correct a mistyped name, see %s. Nothing was changed",
+			d.path, d.ClusterID, strings.Join(newHosts, ", "), command.ManualURL+"guide/three-nodes.md#start-over")
 	}
 	return nil
 }

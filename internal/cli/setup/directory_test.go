@@ -130,6 +130,7 @@ func TestLayouts(t *testing.T) {
 func TestRefusedCommandLinesWriteNothing(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                          "name the hosts",
+		"--add a b c":               "no cluster to add to",
 		"a b":                       "two hosts",
 		"a b A":                     "named twice",
 		"a,b,c":                     "no host name",
@@ -203,9 +204,9 @@ func TestANewBrokerInheritsEdits(t *testing.T) {
 	edited := read(t, last) + "log.retention.hours=5\nbroker.rack=r3\nnode.id = \\\n  30"
 	write(t, last, "\ufeff"+strings.ReplaceAll(edited, "\n", "\r\n")) // as Windows saves it
 	before := contents(t, dir)
-	_, err := tryInit(dir, "d")
+	_, err := tryInit(dir, "--add d")
 	wantError(t, err, "d needs one too")
-	runIn(t, dir, "c d --rack d=r4")
+	runIn(t, dir, "--add c d --rack d=r4")
 	if got := changed(before, contents(t, dir)); got != "d/ca.pem d/install.sh d/node.pem d/server.properties ottla-init.json" {
 		t.Errorf("changed: %s", got)
 	}
@@ -217,7 +218,7 @@ func TestASecondRunChangesNothingIfItFails(t *testing.T) {
 	other := contents(t, newCluster(t, "a b c"))
 	for _, c := range []struct{ file, text, args, want string }{
 		{caKeyFile, "garbage", "", "read the CA"},
-		{caKeyFile, other[caKeyFile], "d", "no certificate belongs to the key"},
+		{caKeyFile, other[caKeyFile], "--add d", "no certificate belongs to the key"},
 		{caKeyFile, "", "a b c", "read the CA"},
 		{layoutFile, "", "a b c", "but no " + layoutFile},
 		{layoutFile, "{", "", "restore it"},
@@ -226,12 +227,17 @@ func TestASecondRunChangesNothingIfItFails(t *testing.T) {
 		{layoutFile, strings.Replace(other[layoutFile], `"c"`, `"../c"`, 1), "", "no host name"},
 		{"c/node.pem", "garbage", "", "c/node.pem is not replaced"},
 		{"c/node.pem", other["c/node.pem"], "", "another CA"},
-		{"d/node.pem", "garbage", "d", "d/node.pem is not replaced"},
+		{"d/node.pem", "garbage", "--add d", "d/node.pem is not replaced"},
 		{adminFile, "ssl.keystore.location=mine.pem", "", "admin.properties is not replaced"},
-		{"c/server.properties", "node.id=x", "d", "correct them first"},
+		{"c/server.properties", "node.id=x", "--add d", "correct them first"},
 		{"notes", "x", "--rack a=r", "set broker.rack"},
 		{"notes", "x", "--data-dir /data", "set log.dirs"},
-		{"notes", "x", "--controllers x,y,z", "adds only brokers"},
+		{"notes", "x", "--add --controllers x,y,z", "adds only brokers"},
+		{"notes", "x", "x y z", "use --add; to create another cluster, name a new directory with --dir"},
+		{"notes", "x", "a b c d", "without d."},
+		{"notes", "x", "--controllers x,y,z a b c", "without x, y, z."},
+		{"notes", "x", "--add", "no host that is new"},
+		{"notes", "x", "--add c", "no host that is new"},
 	} {
 		dir := newCluster(t, "a b c")
 		write(t, filepath.Join(dir, c.file), c.text)
@@ -278,9 +284,11 @@ func TestTheCostOfFsyncsIsTheManuals(t *testing.T) {
 func TestACorrectedNameAddsNoBroker(t *testing.T) {
 	dir := newCluster(t, "a b cc")
 	_, err := tryInit(dir, "a b c")
+	wantError(t, err, "to correct a mistyped name")
+	_, err = tryInit(dir, "--add a b c")
 	wantError(t, err, "lacks the controller cc")
 	runIn(t, dir, "a b")
-	runIn(t, dir, "a b cc c")
+	runIn(t, dir, "--add a b cc c")
 }
 
 func TestARemovedHostReturnsWithANewID(t *testing.T) {
@@ -288,12 +296,12 @@ func TestARemovedHostReturnsWithANewID(t *testing.T) {
 	withoutD := strings.Replace(read(t, filepath.Join(dir, layoutFile)), `"lastBrokerId": 3`, `"lastBrokerId": 4`, 1)
 	last := filepath.Join(dir, "c", settingsFile)
 	write(t, last, strings.Replace(read(t, last), autoJoinComment, "", 1))
-	runIn(t, dir, "d")
+	runIn(t, dir, "--add d")
 	write(t, filepath.Join(dir, layoutFile), "\ufeff"+withoutD) // as Windows saves it
-	_, err := tryInit(dir, "d")
+	_, err := tryInit(dir, "--add d")
 	wantError(t, err, "files of an earlier node")
 	check(t, os.RemoveAll(filepath.Join(dir, "d")))
-	runIn(t, dir, "d")
+	runIn(t, dir, "--add d")
 	wantSettings(t, dir, "d", "node.id=5", "controller.quorum.auto.join.enable=")
 }
 

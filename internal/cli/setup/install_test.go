@@ -155,7 +155,7 @@ func TestASingleNodeIsFoundedOnce(t *testing.T) {
 
 func TestAGrownSingleNodeFoundsNoClusterAlone(t *testing.T) {
 	m := newMachine(t, "127.0.0.1")
-	runIn(t, m.cluster, "b c")
+	runIn(t, m.cluster, "--add b c")
 	m.refuses("127.0.0.1", "would found an empty cluster", "--new-disk")
 	check(t, os.Remove(m.source(grownFile)))
 	m.install()

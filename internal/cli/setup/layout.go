@@ -49,6 +49,7 @@ type request struct {
 	racks              map[string]string
 	names              map[string][]string
 	dataDir            string
+	adds               bool // --add
 }
 
 var (
@@ -62,6 +63,7 @@ var (
 
 func readRequest(cmd *cobra.Command, args []string) (*request, error) {
 	r := &request{racks: map[string]string{}, names: map[string][]string{}}
+	r.adds, _ = cmd.Flags().GetBool("add")
 	controllers, _ := cmd.Flags().GetStringSlice("controllers")
 	if command.Given(cmd, "controllers") && len(controllers) == 0 {
 		return nil, command.Usage("--controllers is empty; name three or five hosts, or leave the flag out")
