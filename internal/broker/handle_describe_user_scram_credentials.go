@@ -37,8 +37,11 @@ func (b *Broker) DescribeUserScramCredentials(
 		fail := func(e *kerr.Error, message string) { result.ErrorCode, result.ErrorMessage = e.Code, &message }
 		for _, m := range scramMechanisms {
 			if r := scram.Get(m, user); r != nil && timesRequested[user] == 1 {
-				result.CredentialInfos = append(result.CredentialInfos,
-					protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: m, Iterations: r.Iterations})
+				info := protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: m, Iterations: r.Iterations}
+				if req.WantsRevocationMarks() {
+					info.UnknownTags = protocol.RevocationTags(protocol.RevocationMark(r.UnknownTags))
+				}
+				result.CredentialInfos = append(result.CredentialInfos, info)
 			}
 		}
 		switch {

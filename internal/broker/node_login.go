@@ -5,7 +5,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// deletesNodeLogin reports whether a request deletes a SCRAM credential with which this broker logs in to other nodes.
+// deletesNodeLogin reports whether a request deletes or revokes a SCRAM credential with which this broker logs in to other nodes.
 func (b *Broker) deletesNodeLogin(req protocol.Request) bool {
 	alter, ok := req.(*protocol.AlterUserScramCredentialsRequest)
 	if !ok {

@@ -5,10 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/ottla-io/ottla/ottlatest"
 )
@@ -111,6 +115,65 @@ func TestAClientFileStaysIfTheResultIsUnknown(t *testing.T) {
 		w.expect(t.Context(), "users add shop --new-password --file $DIR/refused", `(?s)set the password of shop: .*exit 1`)
 		if _, err := os.Stat(w.expand("$DIR/refused")); err == nil {
 			t.Error("the file with a refused password stays")
+		}
+	})
+}
+
+func TestALeakedPasswordOfOnesOwnLoginKeepsItsRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		w.expect(t.Context(), "users add ops --file $DIR/old", `exit 0`)
+		w.expect(t.Context(), "acls --add --allow-principal User:ops --operation All --cluster", `exit 0`)
+		w.expect(t.Context(), "acls --add --deny-principal User:ops --operation All --topic ops.secret", `exit 0`)
+		w.expect(t.Context(), "configs --alter --user ops --add-config producer_byte_rate=1000000", `exit 0`)
+		w.expect(t.Context(), "users add nobody --leaked", `does not exist; leave out --leaked`)
+		w.expect(t.Context(), "users add ops --leaked --read-only", `--read-only`)
+		w.Node(3).Kill()
+		time.Sleep(20 * time.Second) // until it is fenced
+		w.expect(t.Context(), "users add ops --leaked --file $DIR/new --command-config $DIR/old", `(?s)Broker 3 is down.*connections are closed.*exit 0`)
+		w.expect(t.Context(), "topics --list --command-config $DIR/old", `invalid credentials`)
+		w.expect(t.Context(), "topics --create --topic ops.secret --command-config $DIR/new", `Authoriz`)
+		w.expect(t.Context(), "configs --describe --user ops --command-config $DIR/new", `producer_byte_rate`)
+	})
+}
+
+func TestALeakIsNotCalledClosedWhileABrokerIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		w.expect(t.Context(), "users add shop", `exit 0`)
+		var hasChanged atomic.Bool
+		w.way.loses = func(key int16) bool {
+			if key == kmsg.AlterUserSCRAMCredentials.Int16() {
+				hasChanged.Store(true)
+			}
+			return hasChanged.Load() && key == kmsg.DescribeUserSCRAMCredentials.Int16()
+		}
+		w.expect(t.Context(), "users add shop --leaked --file $DIR/new", `(?s)may still work: the brokers 1, ?2, ?3 have not confirmed.*exit 1`)
+		w.expect(t.Context(), "topics --list --command-config $DIR/new", `exit 0`)
+	})
+}
+
+// The broker learns of the leak and of a later, plain change at once.
+func TestABrokerThatLagsClosesTheConnectionsOfALeakedPassword(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		client, err := kgo.NewClient(kgo.SeedBrokers(w.Node(3).Addr()), kgo.Dialer(w.DialContext), kgo.ConnIdleTimeout(10*time.Minute),
+			kgo.SASL(scram.Auth{User: "narrow", Pass: "secret"}.AsSha512Mechanism()))
+		needs(t, err)
+		defer client.Close()
+		use := func() error {
+			_, err := new(kmsg.ApiVersionsRequest).RequestWith(t.Context(), client.SeedBrokers()[0])
+			return err
+		}
+		needs(t, use())
+		w.cutOffFirstAddress()
+		w.expect(t.Context(), "users add narrow --leaked", `(?s)Broker 3 is down or cut off.*exit 0`)
+		w.expect(t.Context(), "users add narrow --new-password", `exit 0`)
+		needs(t, use())
+		w.Node(3).Reconnect()
+		time.Sleep(20 * time.Second)
+		if use() == nil {
+			t.Error("the connection is still open")
 		}
 	})
 }

@@ -22,7 +22,7 @@ func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.A
 	respond func(*protocol.AlterUserScramCredentialsResponse)) {
 	appendWrite(c, "alterUserScramCredentials", noTimeout,
 		func() (operation.Result[*protocol.AlterUserScramCredentialsResponse], error) {
-			return c.state.scram.Alter(req, c.state.features.MetadataVersion(), ctx.Principal), nil
+			return c.state.scram.Alter(req, c.state.features.MetadataVersion(), c.state.tokens, ctx.Principal), nil
 		}, nil, func(resp *protocol.AlterUserScramCredentialsResponse, err error) {
 			if err != nil {
 				resp = credentials.ScramErrorResponse(req, err)

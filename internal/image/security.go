@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -135,6 +136,7 @@ func (d *scramDelta) apply() *Scram { return &Scram{d.current()} }
 func (d *scramDelta) replay(r *metadata.UserScramCredentialRecord) {
 	c := *r // copy the byte slices below, because they point into the buffer of the record's batch
 	c.Salt, c.StoredKey, c.ServerKey = bytes.Clone(r.Salt), bytes.Clone(r.StoredKey), bytes.Clone(r.ServerKey)
+	c.UnknownTags = protocol.RevocationTags(protocol.RevocationMark(r.UnknownTags))
 	putRow(&d.tableDelta, scramKey(r.Mechanism, r.Name), &c)
 }
 
@@ -196,8 +198,8 @@ func (d *Delta) ACLs() (removed, added []*metadata.AccessControlEntryRecord) {
 	return removed, added
 }
 
-// RevokedLogins returns the users that lose a SCRAM credential of the delta's base, and the ids of its delegation
-// tokens that are removed or get a shorter lifetime.
+// RevokedLogins returns the users that lose a SCRAM credential of the delta's base or get a new revocation mark, and the ids of its
+// delegation tokens that are removed or get a shorter lifetime.
 func (d *Delta) RevokedLogins() []string { return append(d.scram.revoked(), d.tokens.revoked()...) }
 
 func (d *scramDelta) revoked() (users []string) {
@@ -206,7 +208,11 @@ func (d *scramDelta) revoked() (users []string) {
 	}
 	for _, key := range changedKeys(&d.tableDelta) {
 		before, existed := d.base.get(key)
-		if _, exists := d.get(key); existed && !exists {
+		after, exists := d.get(key)
+		if !existed {
+			continue
+		}
+		if !exists || !bytes.Equal(protocol.RevocationMark(before.UnknownTags), protocol.RevocationMark(after.UnknownTags)) {
 			users = append(users, before.Name)
 		}
 	}

@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-func TestOnlyARemovalOrAShorterLifetimeRevokesLogins(t *testing.T) {
+func TestOnlyARemovalANewMarkOrAShorterLifetimeRevokesLogins(t *testing.T) {
 	user := func(name string) metadata.Record {
 		return &metadata.UserScramCredentialRecord{Name: name, Mechanism: 1}
 	}
@@ -21,6 +22,7 @@ func TestOnlyARemovalOrAShorterLifetimeRevokesLogins(t *testing.T) {
 	}{
 		"a new user":        {user("bob"), ""},
 		"a new password":    {user("alice"), ""},
+		"a new mark":        {&metadata.UserScramCredentialRecord{Name: "alice", Mechanism: 1, UnknownTags: protocol.RevocationTags([]byte{1})}, "alice"},
 		"a deleted user":    {&metadata.RemoveUserScramCredentialRecord{Name: "alice", Mechanism: 1}, "alice"},
 		"a new token":       {token("b", 1), ""},
 		"a renewed token":   {token("a", 101), ""},

@@ -13,7 +13,7 @@ import (
 // looks too, but a node with only long-lived connections has none.
 const storeCheckInterval = 2 * time.Second
 
-// revocationPublisher closes the connections whose SCRAM credential or delegation token is gone.
+// revocationPublisher closes the connections whose SCRAM credential or delegation token is gone or revoked.
 type revocationPublisher struct {
 	n             *Node
 	sawFirstImage bool

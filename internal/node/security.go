@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	tokens "github.com/ottla-io/ottla/internal/controller/credentials"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/sasl"
 	"github.com/ottla-io/ottla/internal/server"
@@ -70,7 +71,10 @@ func (c credentials) Scram(mechanism int8, user string) (sasl.ScramCredential, b
 	if r == nil {
 		return sasl.ScramCredential{}, false
 	}
-	return sasl.ScramCredential{Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey, Iterations: int(r.Iterations)}, true
+	return sasl.ScramCredential{
+		Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey, Iterations: int(r.Iterations),
+		RevocationMark: protocol.RevocationMark(r.UnknownTags),
+	}, true
 }
 
 func (c credentials) DelegationToken(id string) (sasl.DelegationToken, bool) {

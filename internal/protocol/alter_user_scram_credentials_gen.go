@@ -122,6 +122,9 @@ type AlterUserScramCredentialsRequestScramCredentialUpsertion struct {
 	Iterations     int32
 	Salt           []byte
 	SaltedPassword []byte
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewAlterUserScramCredentialsRequestScramCredentialUpsertion returns a struct with the defaults of its schema.
@@ -141,7 +144,8 @@ func (m *AlterUserScramCredentialsRequestScramCredentialUpsertion) encode(e *wir
 	e.Int32(m.Iterations)
 	e.Bytes(m.Salt, true)
 	e.Bytes(m.SaltedPassword, true)
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *AlterUserScramCredentialsRequestScramCredentialUpsertion) decode(d *wire.Decoder, version int16) {
@@ -151,7 +155,7 @@ func (m *AlterUserScramCredentialsRequestScramCredentialUpsertion) decode(d *wir
 	m.Iterations = d.Int32()
 	m.Salt = d.Bytes(true)
 	m.SaltedPassword = d.Bytes(true)
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // AlterUserScramCredentialsResponse answers AlterUserScramCredentialsRequest.

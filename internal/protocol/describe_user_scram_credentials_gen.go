@@ -11,6 +11,9 @@ import (
 // API key 50, versions 0, flexible.
 type DescribeUserScramCredentialsRequest struct {
 	Users []DescribeUserScramCredentialsRequestUserName // null
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewDescribeUserScramCredentialsRequest returns a message with the defaults of its schema.
@@ -57,7 +60,8 @@ func (m *DescribeUserScramCredentialsRequest) encode(e *wire.Encoder, version in
 	for i := range m.Users {
 		m.Users[i].encode(e, version)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *DescribeUserScramCredentialsRequest) decode(d *wire.Decoder, version int16) {
@@ -65,14 +69,14 @@ func (m *DescribeUserScramCredentialsRequest) decode(d *wire.Decoder, version in
 	if n := d.NullableArrayLen(2, true, true); n < 0 {
 		m.Users = nil
 	} else {
-		a := make([]DescribeUserScramCredentialsRequestUserName, 0, d.Cap(n, 16))
+		a := make([]DescribeUserScramCredentialsRequestUserName, 0, d.Cap(n, 40))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, DescribeUserScramCredentialsRequestUserName{})
 			a[i].decode(d, version)
 		}
 		m.Users = a
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // DescribeUserScramCredentialsRequestUserName is a part of DescribeUserScramCredentialsRequest.
@@ -232,6 +236,9 @@ func (m *DescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult)
 type DescribeUserScramCredentialsResponseCredentialInfo struct {
 	Mechanism  int8
 	Iterations int32
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewDescribeUserScramCredentialsResponseCredentialInfo returns a struct with the defaults of its schema.
@@ -248,12 +255,13 @@ func (m *DescribeUserScramCredentialsResponseCredentialInfo) SetDefaults() {
 func (m *DescribeUserScramCredentialsResponseCredentialInfo) encode(e *wire.Encoder, version int16) {
 	e.Int8(m.Mechanism)
 	e.Int32(m.Iterations)
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *DescribeUserScramCredentialsResponseCredentialInfo) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	m.Mechanism = d.Int8()
 	m.Iterations = d.Int32()
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }

@@ -119,5 +119,7 @@ func TestPagesOnApplications(t *testing.T) {
 	n.follow("Change a password", 0)
 	n.background(till + " --command-config shop-new.properties --command-property client.id=till-2")
 	n.followUntilShown("Change a password", 1, ofClients, dates, numbers)
-	n.requireUsed(guide("move-a-group", "who-uses-a-topic", "change-a-password"))
+	n.follow("Replace a leaked password", 0)
+	n.admin("ottla explain user shop", "has 0 connections")
+	n.requireUsed(guide("move-a-group", "who-uses-a-topic", "change-a-password", "leaked-password"))
 }

@@ -58,6 +58,7 @@ func TestBrokerKeepsTheCredentialOfItsLogin(t *testing.T) {
 		t.Errorf("the other user again: %v, want RESOURCE_NOT_FOUND", codes)
 	}
 	toolFails(t, wayOut, alter("--user", "alice", "--delete-config", "SCRAM-SHA-256")...)
+	toolFails(t, wayOut, "users", "add", "alice", "--leaked", "--bootstrap-server", addr, "--command-config", client)
 
 	servers[1].Stop(t)
 	brokers[0].Set(t, nodeLogin+strings.Replace(aliceLogin, "alice", "next", 1)+";")

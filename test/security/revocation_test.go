@@ -85,6 +85,35 @@ func TestDeletedCredentialClosesItsConnections(t *testing.T) {
 	check(t, renewed.use())
 }
 
+func TestLeakedPasswordEndsAllLoginsOfItsUser(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings)
+	tokenSession := func(login kgo.Opt) *session {
+		token, err := n.token(t, login)
+		check(t, err)
+		auth := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}
+		eventually(t, "the token is known", func() error { return n.admits(t, kgo.SASL(auth.AsSha256Mechanism())) })
+		return n.session(t, kgo.SASL(auth.AsSha256Mechanism()))
+	}
+	short, long := kgo.SASL(alice.AsSha256Mechanism()), kgo.SASL(alice.AsSha512Mechanism())
+	thief := []*session{n.session(t, short), n.session(t, long), tokenSession(long)}
+	other := tokenSession(plainLogin("bob", secret))
+
+	_, rest, _ := strings.Cut(tool(t, "users", "add", "alice", "--leaked", "-b", n.Bootstrap), `password="`)
+	for _, s := range thief {
+		s.expectEnd("the thief's connection closes")
+	}
+	check(t, refused(n.admits(t, short)))
+	check(t, refused(n.admits(t, long)))
+	check(t, other.use())
+
+	password, _, _ := strings.Cut(rest, `"`)
+	owner := n.session(t, kgo.SASL(scram.Auth{User: "alice", Pass: password}.AsSha512Mechanism()))
+	tool(t, "configs", "-b", n.Bootstrap, "--alter", "--user", "alice", "--add-config", "SCRAM-SHA-512=[password="+secret+"]")
+	eventually(t, "the plain change is known", func() error { return n.admits(t, long) })
+	check(t, owner.use())
+}
+
 // The removed user sends nothing more, as a consumer does that waits in a long Fetch.
 func TestUserRemovedFromAnAddedListenerIsDisconnected(t *testing.T) {
 	t.Parallel()

@@ -100,8 +100,14 @@ func (l *login) commonLines() string {
 	return fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=%s\nsasl.mechanism=%s\n", strings.Join(l.servers, ","), l.protocol, l.mechanism)
 }
 
+const scramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
+
+func (l *login) jaasConfig() string {
+	return fmt.Sprintf("%s required username=%q password=%q;", scramModule, l.user, l.password)
+}
+
 func (l *login) forJava() string {
-	text := l.commonLines() + fmt.Sprintf("sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n", l.user, l.password)
+	text := l.commonLines() + "sasl.jaas.config=" + l.jaasConfig() + "\n"
 	if len(l.trust.pem) > 0 {
 		text += "ssl.truststore.type=PEM\nssl.truststore.certificates=" + certs.PropertyValue(l.trust.pem) + "\n"
 	}

@@ -41,7 +41,8 @@ for what ottla configs and ottla acls do, and keep no state of their own.`,
 The user may create, write and read the topics whose names begin with the prefix, and use such groups and transactional ids.
 It may not delete or reconfigure a topic. Grant anything else with ottla acls.`,
 		Example: `  ottla users add shop --file shop.properties
-  ottla users add reports --prefix shop. --read-only --client librdkafka`,
+  ottla users add reports --prefix shop. --read-only --client librdkafka
+  ottla users add shop --leaked --file shop-new.properties`,
 		Args: oneName,
 		RunE: func(cmd *cobra.Command, args []string) error { return addUser(cmd.Context(), s, cmd, args[0]) },
 	}
@@ -53,6 +54,7 @@ It may not delete or reconfigure a topic. Grant anything else with ottla acls.`,
 	f.String("file", "", "write the client file to this new `file`, which only you can read, instead of printing it")
 	f.String("listener", "", "the `name` of the listener to connect to, if several take SCRAM")
 	f.Bool("new-password", false, "give an existing user a new password, and leave its ACLs alone")
+	f.Bool("leaked", false, "like --new-password, and also close the user's connections and expire its delegation tokens")
 	remove := &cobra.Command{
 		Use:   "remove NAME [flags]",
 		Short: "Delete a user with all its ACLs and quotas",
@@ -84,11 +86,26 @@ func oneName(_ *cobra.Command, args []string) error {
 	return nil
 }
 
+func isSet(cmd *cobra.Command, flag string) bool {
+	value, _ := cmd.Flags().GetBool(flag)
+	return value
+}
+
+// replacingFlag returns the flag that asks to replace an existing user's password, or "".
+func replacingFlag(cmd *cobra.Command) string {
+	for _, flag := range []string{"leaked", "new-password"} {
+		if isSet(cmd, flag) {
+			return flag
+		}
+	}
+	return ""
+}
+
 // grants returns the ACLs of a new user.
 func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	all := &aclEntries{}
-	if isNewPassword, _ := cmd.Flags().GetBool("new-password"); isNewPassword {
-		return all, command.RefuseTogether(cmd, "new-password", "prefix", "read-only")
+	if flag := replacingFlag(cmd); flag != "" {
+		return all, command.RefuseTogether(cmd, flag, "prefix", "read-only")
 	}
 	prefix := user + "."
 	if command.Given(cmd, "prefix") {
@@ -149,14 +166,11 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if err := t.change(ctx, wanted, t.create).Err("resource"); err != nil {
 		return fmt.Errorf("user %s was not created, because its ACLs were not: %w", user, err)
 	}
-	err = configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password)
-	if isRefusal(err) {
-		return fmt.Errorf("set the password of %s: %w", user, err)
+	if isSet(cmd, "leaked") {
+		return t.replaceLeaked(ctx, l, out)
 	}
-	out.mayBeValid = true
-	if err != nil {
-		return fmt.Errorf("set the password of %s: the result is unknown: %w. Keep %s and any earlier client file until you have seen which one logs in, "+
-			"or set another password with --new-password", user, err, out.name())
+	if err := out.noteResult(user, configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password), "new-password"); err != nil {
+		return err
 	}
 	if err := configs.DeleteCredentials(ctx, t.Client, user, stale); err != nil {
 		return fmt.Errorf("the old password of %s still works with %s: %w", user, stale[0], err)
@@ -169,23 +183,36 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	return nil
 }
 
+// noteResult keeps the file unless the cluster has refused its password, and words the error. flag repeats the change.
+func (c *clientFile) noteResult(user string, err error, flag string) error {
+	if isRefusal(err) {
+		return fmt.Errorf("set the password of %s: %w", user, err)
+	}
+	c.mayBeValid = true
+	if err != nil {
+		return fmt.Errorf("set the password of %s: the result is unknown: %w. Keep %s and any earlier client file until you have seen which one logs in, "+
+			"or set another password with --%s", user, err, c.name(), flag)
+	}
+	return nil
+}
+
 // isRefusal reports whether the cluster has certainly not stored a password. After a timeout, an interruption or a
 // change of the controller, it may still do so.
 func isRefusal(err error) bool {
-	refusals := []error{kerr.ClusterAuthorizationFailed, kerr.UnacceptableCredential, kerr.UnsupportedSaslMechanism, kerr.UnsupportedVersion}
+	refusals := []error{kerr.ClusterAuthorizationFailed, kerr.UnacceptableCredential, kerr.UnsupportedSaslMechanism, kerr.UnsupportedVersion, kerr.PolicyViolation}
 	return !admin.OutcomeUnknown(err) && slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // checkExistence returns the other mechanisms for which the user's old password would still work.
 func (t *acls) checkExistence(ctx context.Context, l *login) (stale []string, err error) {
 	mechanisms, err := configs.Mechanisms(ctx, t, l.user)
-	switch isNewPassword, _ := t.cmd.Flags().GetBool("new-password"); {
+	switch flag := replacingFlag(t.cmd); {
 	case err != nil:
 		return nil, fmt.Errorf("look up user %s: %w", l.user, err)
-	case len(mechanisms) > 0 && !isNewPassword:
+	case len(mechanisms) > 0 && flag == "":
 		return nil, fmt.Errorf("user %s exists, and the cluster cannot show its password; add --new-password to replace that, or use ottla acls to grant more", l.user)
-	case len(mechanisms) == 0 && isNewPassword:
-		return nil, fmt.Errorf("user %s does not exist; leave out --new-password to create it", l.user)
+	case len(mechanisms) == 0 && flag != "":
+		return nil, fmt.Errorf("user %s does not exist; leave out --%s to create it", l.user, flag)
 	}
 	return slices.DeleteFunc(mechanisms, func(m string) bool { return m == l.mechanism }), nil
 }
@@ -267,16 +294,25 @@ func deleteACLsOf(ctx context.Context, client *admin.Client, principal string) (
 
 // checkTokens fails if the user can still log in with a delegation token. Only its owner and its renewers can expire one.
 func checkTokens(ctx context.Context, client *admin.Client, user string) error {
+	token, err := findToken(ctx, client, user)
+	if token != "" {
+		return fmt.Errorf("%s can still log in with the delegation token %s, with the rights of User:*; "+
+			"let one of its renewers run ottla delegation-tokens --expire, or deny User:%[1]s everything with ottla acls", user, token)
+	}
+	return err
+}
+
+// findToken returns the id of a delegation token that the user owns, or "".
+func findToken(ctx context.Context, client *admin.Client, user string) (id string, err error) {
 	req := kmsg.DescribeDelegationTokenRequest{Owners: []kmsg.DescribeDelegationTokenRequestOwner{{PrincipalType: "User", PrincipalName: user}}}
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return fmt.Errorf("look for delegation tokens of %s: %w", user, err)
+		return "", fmt.Errorf("look for delegation tokens of %s: %w", user, err)
 	}
 	for _, token := range resp.TokenDetails {
 		if token.PrincipalName == user {
-			return fmt.Errorf("%s can still log in with the delegation token %s, with the rights of User:*; "+
-				"let one of its renewers run ottla delegation-tokens --expire, or deny User:%[1]s everything with ottla acls", user, token.TokenID)
+			return token.TokenID, nil
 		}
 	}
-	return nil
+	return "", nil
 }

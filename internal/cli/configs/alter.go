@@ -320,11 +320,15 @@ func (t *configs) alterCredentials(ctx context.Context, added map[string]string,
 		}
 		req.Upsertions = append(req.Upsertions, u)
 	}
+	return t.sendCredentials(ctx, req)
+}
+
+func (t *configs) sendCredentials(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
 	if t.Controllers {
 		return errBrokersOnly
 	}
 	var change kmsg.Request = req
-	if len(deleted) == 0 { // a second deletion would fail
+	if len(req.Deletions) == 0 { // a second deletion would fail
 		change = admin.SafeToRepeat(req)
 	}
 	answer, err := t.Ask(ctx, "alterUserScramCredentials", change)

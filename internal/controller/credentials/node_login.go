@@ -28,18 +28,36 @@ func (l NodeLogin) check(deletion *scramDeletion) error {
 			"first move every node to another user in its sasl.jaas.config", mechanism, deletion.Name)
 }
 
-// Refuse returns the errors of the users whose deletion is refused, and the request without any change of those users.
+// checkRevocation refuses to revoke the nodes' logins, which would close their connections as a deletion does.
+func (l NodeLogin) checkRevocation(upsertion *scramUpsertion) error {
+	if !upsertion.RevokesLogins() {
+		return nil
+	}
+	for _, mechanism := range scramMechanisms {
+		if err := l.check(&scramDeletion{Name: upsertion.Name, Mechanism: mechanism}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Refuse returns the errors of the users whose deletion or revocation is refused, and the request without any change of those users.
 func (l NodeLogin) Refuse(req *protocol.AlterUserScramCredentialsRequest) ([]scramResult, *protocol.AlterUserScramCredentialsRequest) {
 	var results []scramResult
 	isRefused := map[string]bool{}
-	for i := range req.Deletions {
-		deletion := &req.Deletions[i]
-		if err := l.check(deletion); err != nil && !isRefused[deletion.Name] {
-			isRefused[deletion.Name] = true
-			result := scramResult{User: deletion.Name}
+	note := func(user string, err error) {
+		if err != nil && !isRefused[user] {
+			isRefused[user] = true
+			result := scramResult{User: user}
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
 			results = append(results, result)
 		}
+	}
+	for i := range req.Deletions {
+		note(req.Deletions[i].Name, l.check(&req.Deletions[i]))
+	}
+	for i := range req.Upsertions {
+		note(req.Upsertions[i].Name, l.checkRevocation(&req.Upsertions[i]))
 	}
 	rest := *req
 	rest.Deletions = slices.DeleteFunc(slices.Clone(req.Deletions), func(d scramDeletion) bool { return isRefused[d.Name] })

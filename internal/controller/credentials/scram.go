@@ -62,6 +62,7 @@ func (s *Scram) Replay(r *metadata.UserScramCredentialRecord) {
 	c := *r
 	// Copy the record's byte slices, because they point into the buffer of its batch.
 	c.Salt, c.StoredKey, c.ServerKey = cloneBytes(r.Salt), cloneBytes(r.StoredKey), cloneBytes(r.ServerKey)
+	c.UnknownTags = protocol.RevocationTags(protocol.RevocationMark(r.UnknownTags))
 	s.credentials.Put(scramKey{r.Name, r.Mechanism}, &c)
 	s.logger.Debug("Replayed SCRAM credential", "user", r.Name, "mechanism", mechanismName(r.Mechanism))
 }
@@ -87,10 +88,11 @@ type scramAlteration struct {
 }
 
 // Alter returns the records for an AlterUserScramCredentials request. Users succeed or fail
-// independently.
-func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version metadata.Version,
+// independently. A user whose logins are revoked also loses its tokens.
+func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version metadata.Version, tokens *Tokens,
 	principal string) operation.Result[*protocol.AlterUserScramCredentialsResponse] {
 	res := operation.Atomic(protocol.NewAlterUserScramCredentialsResponse())
+	revoked := map[string]bool{}
 	for _, a := range s.validate(req, version) {
 		result := scramResult{User: a.name}
 		switch {
@@ -102,12 +104,21 @@ func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version me
 			res.Records = append(res.Records, metadata.Versioned{Record: r})
 			s.logger.Info("Deleted SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(r.Mechanism), "principal", principal)
+		case a.upsertion.RevokesLogins():
+			res.Records = append(res.Records, s.revocationRecords(a.upsertion)...)
+			revoked[userType+":"+a.name] = true
+			s.logger.Info("Set SCRAM credential, and revoked the earlier logins",
+				"user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism), "principal", principal)
 		default:
-			res.Records = append(res.Records, metadata.Versioned{Record: ScramRecord(a.upsertion)})
+			res.Records = append(res.Records, markedRecord(a.upsertion, s.revocationMark(a.name)))
 			s.logger.Info("Set SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism), "principal", principal)
 		}
 		res.Response.Results = append(res.Response.Results, result)
+	}
+	if len(revoked) > 0 {
+		res.Records = append(res.Records, tokens.removeOf(revoked, principal)...)
+		res.Atomic = false // a thief can create more tokens than a batch holds
 	}
 	return res
 }
@@ -163,7 +174,7 @@ func (s *Scram) validate(req *protocol.AlterUserScramCredentialsRequest, version
 	}
 	for i := range req.Upsertions {
 		upsertion := &req.Upsertions[i]
-		add(upsertion.Name, func() error { return checkUpsertion(upsertion) }).upsertion = upsertion
+		add(upsertion.Name, func() error { return cmp.Or(checkUpsertion(upsertion), s.nodeLogin.checkRevocation(upsertion)) }).upsertion = upsertion
 	}
 	return alterations
 }

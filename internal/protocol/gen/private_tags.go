@@ -16,6 +16,10 @@ var withPrivateTags = map[string]bool{
 	"FetchResponse":                                true,
 	"FetchResponsePartitionData":                   true,
 
+	"AlterUserScramCredentialsRequestScramCredentialUpsertion": true,
+	"DescribeUserScramCredentialsRequest":                      true,
+	"DescribeUserScramCredentialsResponseCredentialInfo":       true,
+
 	"ReadShareGroupStateRequest":  true,
 	"ReadShareGroupStateResponse": true,
 

@@ -27,6 +27,8 @@ type Credentials interface {
 type ScramCredential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
+	// RevocationMark changes when a new password is to end the user's earlier logins.
+	RevocationMark []byte
 }
 
 // DelegationToken lets its holder authenticate by SCRAM as the token's owner.
@@ -133,7 +135,7 @@ func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
 		return scram.StoredCredentials{}, fmt.Errorf("user %.100q has no credential for this mechanism", name)
 	}
 	x.id.User, x.id.Credential = name, name
-	x.id.Recheck = recheckUser(x.credentials, x.number, name)
+	x.id.Recheck = recheckUser(x.credentials, x.number, name, c.RevocationMark)
 	x.id.IsReplaced = checkReplaced(x.credentials, x.number, name, c.StoredKey)
 	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
 }
@@ -162,11 +164,14 @@ func checkReplaced(c Credentials, mechanism int8, name string, storedKey []byte)
 	}
 }
 
-// recheckUser returns the check that a user still has a credential, whatever its password.
-func recheckUser(c Credentials, mechanism int8, name string) func() error {
+// recheckUser returns the check that a user still has a credential with the revocation mark of a login, whatever its password.
+func recheckUser(c Credentials, mechanism int8, name string, mark []byte) func() error {
 	return func() error {
-		if _, exists := c.Scram(mechanism, name); !exists {
+		switch current, exists := c.Scram(mechanism, name); {
+		case !exists:
 			return fmt.Errorf("the SCRAM credential of user %.100q was deleted", name)
+		case !bytes.Equal(current.RevocationMark, mark):
+			return fmt.Errorf("the password of user %.100q was replaced after a leak", name)
 		}
 		return nil
 	}
