@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -132,7 +134,7 @@ func TestALeakedPasswordOfOnesOwnLoginKeepsItsRights(t *testing.T) {
 		time.Sleep(20 * time.Second) // until it is fenced
 		w.expect(t.Context(), "users add ops --leaked --file $DIR/new --command-config $DIR/old", `(?s)Broker 3 is down.*connections are closed.*exit 0`)
 		w.expect(t.Context(), "topics --list --command-config $DIR/old", `invalid credentials`)
-		w.expect(t.Context(), "topics --create --topic ops.secret --command-config $DIR/new", `Authoriz`)
+		w.expect(t.Context(), "topics --describe --topic ops.secret --command-config $DIR/new", `(?i)authoriz`)
 		w.expect(t.Context(), "configs --describe --user ops --command-config $DIR/new", `producer_byte_rate`)
 	})
 }
@@ -176,4 +178,59 @@ func TestABrokerThatLagsClosesTheConnectionsOfALeakedPassword(t *testing.T) {
 			t.Error("the connection is still open")
 		}
 	})
+}
+
+func TestOneClientFileServesTwoClusters(t *testing.T) {
+	t.Parallel()
+	start := func() *ottlatest.Cluster {
+		return ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.TLS(), ottlatest.User("other", "secret"),
+			ottlatest.Allow("other", "Read", ottlatest.OnTopic("t")), ottlatest.Topic("shop.orders", 1))
+	}
+	first, second := start(), start()
+	dir := t.TempDir()
+	expect := func(c *ottlatest.Cluster, line, want string) {
+		t.Helper()
+		if !strings.Contains(line, "--command-config") {
+			line += " --command-config " + c.ClientFile()
+		}
+		var out strings.Builder
+		args := strings.Fields("ottla " + strings.ReplaceAll(line, "$DIR", dir) + " -b " + c.BootstrapServers())
+		code := run(t.Context(), args, strings.NewReader(""), &out, &out)
+		if got := fmt.Sprint(&out, "exit ", code); !regexp.MustCompile("(?s)" + want).MatchString(got) {
+			t.Errorf("%s: want %s in:\n%s", line, want, got)
+		}
+	}
+	read := func(name string) string {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		needs(t, err)
+		return string(text)
+	}
+
+	expect(first, "users add shop --file $DIR/shop", "exit 0")
+	needs(t, os.WriteFile(filepath.Join(dir, "shop"), []byte(read("shop")+"client.id=till\n"), 0o600))
+	expect(first, "users add shop --from $DIR/shop", "already for this cluster.*exit 1")
+	expect(second, "users add till --from $DIR/shop", `of user "shop", not of till`)
+	expect(second, "users add shop --from $DIR/missing", "no such file")
+	expect(second, "users add shop --from $DIR/shop --new-password", "cannot be combined")
+	expect(second, "users add shop --from $DIR/shop --leaked", "does not exist")
+	expect(second, "users add shop --from $DIR/shop --file $DIR/both", "It got no ACL.*bootstrap.servers="+second.BootstrapServers()+".*exit 0")
+	expect(second, "topics --list --command-config $DIR/both", `\A(Warning[^\n]*)?\s*exit 0`)
+	expect(second, "users add shop --from $DIR/both --prefix shop. --file $DIR/again", "It may create, write and read.*exit 0")
+	if both := read("both"); both != read("again") || !strings.Contains(both, "\nclient.id=till\n") || !strings.Contains(both, "servers="+first.BootstrapServers()) {
+		t.Errorf("the copy has lost a line, or a second copy differs:\n%s", both)
+	}
+	expect(first, "topics --list --command-config $DIR/both", "shop.orders")
+	expect(second, "topics --list --command-config $DIR/both", "shop.orders")
+
+	expect(first, "users add shop --leaked --file $DIR/safe", "exit 0")
+	expect(second, "users add shop --from $DIR/safe --leaked --file $DIR/safe-both", "connections are closed.*exit 0")
+	expect(second, "topics --list --command-config $DIR/both", "invalid credentials")
+	expect(second, "topics --list --command-config $DIR/safe-both", "shop.orders")
+
+	expect(first, "users add py --client librdkafka --file $DIR/py", "exit 0")
+	expect(second, "users add py --from $DIR/py", "add --file")
+	expect(second, "users add py --from $DIR/py --read-only --file $DIR/py-both", "It may read the topics py.*exit 0")
+	if !strings.Contains(read("py-both"), "ssl.ca.location="+dir+"/py-both.ca.pem\n") || strings.Count(read("py-both.ca.pem"), "BEGIN") != 2 {
+		t.Errorf("the copy for librdkafka lacks a CA:\n%s", read("py-both"))
+	}
 }

@@ -30,6 +30,7 @@ func (r *reading) readWarnings() {
 	r.readStarts()
 	r.readSettings()
 	r.readGroupSettings()
+	r.clusters.LacksTrust = r.link.security.WouldRefuse(r.m.s.Listeners, r.m.s.Config)
 	r.readUsers()
 	r.readQuotas()
 	r.readACLs()

@@ -10,7 +10,7 @@ import (
 func (n *brokerRole) newMirrors(controller mirror.Controller) *mirror.Service {
 	return mirror.New(mirror.Options{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, Replicas: n.replicas, Controller: controller,
-		Groups: n.groups, PeerDialer: n.brokerDialer(), Conditions: n.conditions, IsStrict: n.isStrict,
+		Groups: n.groups, PeerDialer: n.brokerDialer(), Listeners: n.security, Conditions: n.conditions, IsStrict: n.isStrict,
 		CreateOffsetsTopic: func() { // as the first consumer would
 			ctx := &rpc.Context{APIKey: protocol.KeyFindCoordinator, Listener: n.cfg.InterBrokerListener}
 			n.broker.FindCoordinator(ctx, &protocol.FindCoordinatorRequest{Key: "ottla-mirror"}, func(*protocol.FindCoordinatorResponse) {})

@@ -104,6 +104,26 @@ func (c *Client) ClientTLS(host string) *tls.Config {
 	return c.store.Client(host)
 }
 
+// WouldRefuse reports whether the client uses TLS, and trusts none of a node's listeners with TLS, of which there are some.
+// It leaves out the controller listeners.
+func (c *Client) WouldRefuse(listeners *Endpoints, node *config.Node) bool {
+	if c.store == nil {
+		return false
+	}
+	hasTLS := false
+	for name, endpoint := range listeners.All() {
+		p := endpoint.Profile()
+		if p == nil || p.Store == nil || node.IsControllerListener(name) {
+			continue
+		}
+		if c.store.Verify(p.Store) == nil {
+			return false
+		}
+		hasTLS = true
+	}
+	return hasTLS
+}
+
 // Login starts an authentication with a host; step is nil without SASL.
 func (c *Client) Login(host string) (mechanism string, step sasl.ClientStep) {
 	if c.login == nil {

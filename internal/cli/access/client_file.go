@@ -28,14 +28,21 @@ const (
 type clientFile struct {
 	library    string
 	out        io.Writer
-	file       *os.File // of --file
-	mayBeValid bool     // the cluster has got the file's password, and has not refused it
+	file       *os.File  // of --file
+	original   *original // of --from
+	caFile     string    // the authorities of a copy for librdkafka, once they are written
+	mayBeValid bool      // the cluster has got the file's password, and has not refused it
 }
 
-func openClientFile(s *command.Streams, cmd *cobra.Command) (*clientFile, error) {
+func openClientFile(s *command.Streams, cmd *cobra.Command, user string) (_ *clientFile, err error) {
 	c := &clientFile{library: command.Text(cmd, "client"), out: s.Out}
 	if c.library != javaClient && c.library != librdkafkaClient {
 		return nil, command.Usagef("--client %q: use %s or %s", c.library, javaClient, librdkafkaClient)
+	}
+	if command.Given(cmd, "from") {
+		if c.original, err = readOriginal(command.Text(cmd, "from"), user); err != nil {
+			return nil, err
+		}
 	}
 	if !command.Given(cmd, "file") {
 		return c, closeToOthers(s.Out)
@@ -66,15 +73,43 @@ func closeToOthers(out io.Writer) error {
 }
 
 func (c *clientFile) write(l *login) error {
-	text := l.forJava()
-	if c.library == librdkafkaClient {
+	var text string
+	switch {
+	case c.original != nil:
+		if err := c.writeAuthorities(l); err != nil {
+			return err
+		}
+		text = c.original.withTrust(l)
+	case c.library == librdkafkaClient:
 		text = l.forLibrdkafka()
+	default:
+		text = l.forJava()
 	}
 	_, err := io.WriteString(c.out, text)
 	if err == nil && c.file != nil {
 		err = c.file.Sync()
 	}
 	return err
+}
+
+// writeAuthorities gives a copy for librdkafka a file with the CAs of both clusters, beside it.
+func (c *clientFile) writeAuthorities(l *login) (err error) {
+	if c.original.library != librdkafkaClient || len(l.trust.pem) == 0 {
+		return nil
+	}
+	if c.file == nil {
+		return command.Usage("librdkafka reads the CAs from a second file, which goes beside the first; add --file")
+	}
+	if l.trust.file, err = filepath.Abs(c.file.Name() + ".ca.pem"); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(l.trust.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	c.caFile = l.trust.file
+	_, err = file.Write(l.trust.pem)
+	return errors.Join(err, file.Sync(), file.Close())
 }
 
 // name is for messages.
@@ -91,8 +126,12 @@ func (c *clientFile) discardIfInvalid() {
 		return
 	}
 	_ = c.file.Close() // write has synced it
-	if !c.mayBeValid {
-		_ = os.Remove(c.file.Name())
+	if c.mayBeValid {
+		return
+	}
+	_ = os.Remove(c.file.Name())
+	if c.caFile != "" {
+		_ = os.Remove(c.caFile)
 	}
 }
 

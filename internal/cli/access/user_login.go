@@ -25,7 +25,8 @@ type login struct {
 	user, password      string
 	trust               trust
 
-	brokers []int32
+	brokers    []int32
+	mechanisms []string // all that the listener takes
 }
 
 // findLogin asks the brokers which of their listeners takes SCRAM. The administrator may well use another one.
@@ -76,7 +77,7 @@ func addSCRAMListeners(byListener map[string]*login, broker kmsg.DescribeCluster
 		}
 		l := byListener[name]
 		if l == nil {
-			l = &login{protocol: protocols[name], mechanism: slices.Max(mechanisms)}
+			l = &login{protocol: protocols[name], mechanism: slices.Max(mechanisms), mechanisms: mechanisms}
 			byListener[name] = l
 		}
 		l.servers = append(l.servers, net.JoinHostPort(cmp.Or(host, broker.Host), port))

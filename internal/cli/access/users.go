@@ -39,10 +39,14 @@ for what ottla configs and ottla acls do, and keep no state of their own.`,
 		Long: `Create a SCRAM user with a random password, and print its client file, which has the only copy of that password.
 
 The user may create, write and read the topics whose names begin with the prefix, and use such groups and transactional ids.
-It may not delete or reconfigure a topic. Grant anything else with ottla acls.`,
+It may not delete or reconfigure a topic. Grant anything else with ottla acls.
+
+With --from, a second cluster, such as a standby, gets the login of an existing client file, and the new file trusts both
+clusters. The user may exist, and gets ACLs only if you give --prefix or --read-only.`,
 		Example: `  ottla users add shop --file shop.properties
   ottla users add reports --prefix shop. --read-only --client librdkafka
-  ottla users add shop --leaked --file shop-new.properties`,
+  ottla users add shop --leaked --file shop-new.properties
+  ottla users add shop --from shop.properties --prefix shop. --file both.properties --command-config standby/admin.properties`,
 		Args: oneName,
 		RunE: func(cmd *cobra.Command, args []string) error { return addUser(cmd.Context(), s, cmd, args[0]) },
 	}
@@ -54,6 +58,7 @@ It may not delete or reconfigure a topic. Grant anything else with ottla acls.`,
 	f.String("file", "", "write the client file to this new `file`, which only you can read, instead of printing it")
 	f.String("listener", "", "the `name` of the listener to connect to, if several take SCRAM")
 	f.Bool("new-password", false, "give an existing user a new password, and leave its ACLs alone")
+	f.String("from", "", "take the password from this client `file` of another cluster, and write a copy that trusts both clusters")
 	f.Bool("leaked", false, "like --new-password, and also close the user's connections and expire its delegation tokens")
 	remove := &cobra.Command{
 		Use:   "remove NAME [flags]",
@@ -107,6 +112,9 @@ func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	if flag := replacingFlag(cmd); flag != "" {
 		return all, command.RefuseTogether(cmd, flag, "prefix", "read-only")
 	}
+	if command.Given(cmd, "from") && !command.Given(cmd, "prefix") && !isSet(cmd, "read-only") {
+		return all, nil // the default prefix could be more than the user has in the first cluster
+	}
 	prefix := user + "."
 	if command.Given(cmd, "prefix") {
 		prefix = command.Text(cmd, "prefix")
@@ -133,11 +141,14 @@ func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
 
 // addUser creates the credential last, so that a run that has failed can be repeated, and an old password works until the new one is stored.
 func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user string) error {
+	if err := command.RefuseTogether(cmd, "from", "client", "new-password"); err != nil {
+		return err
+	}
 	wanted, err := grants(cmd, user)
 	if err != nil {
 		return err
 	}
-	out, err := openClientFile(s, cmd)
+	out, err := openClientFile(s, cmd, user)
 	if err != nil {
 		return err
 	}
@@ -152,6 +163,11 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 		return err
 	}
 	l.user, l.password = user, rand.Text()
+	if out.original != nil {
+		if err := out.original.applyTo(l); err != nil {
+			return err
+		}
+	}
 	stale, err := t.checkExistence(ctx, l)
 	if err != nil {
 		return err
@@ -169,14 +185,19 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if isSet(cmd, "leaked") {
 		return t.replaceLeaked(ctx, l, out)
 	}
-	if err := out.noteResult(user, configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password), "new-password"); err != nil {
+	err = configs.SetPassword(ctx, t.Client, user, l.mechanism, l.password)
+	if err := out.noteResult(user, err, "new-password"); err != nil {
 		return err
 	}
 	if err := configs.DeleteCredentials(ctx, t.Client, user, stale); err != nil {
 		return fmt.Errorf("the old password of %s still works with %s: %w", user, stale[0], err)
 	}
 	t.awaitBrokers(ctx, l)
-	reportAdded(s, user, wanted)
+	if out.original != nil {
+		reportCopied(s, l, out, wanted)
+	} else {
+		reportAdded(s, user, wanted)
+	}
 	if earlier > 0 {
 		fmt.Fprintf(s.Err, "It also has %s from before; see ottla acls --list --principal User:%s\n", plural.Count(earlier, "ACL"), user)
 	}
@@ -189,6 +210,9 @@ func (c *clientFile) noteResult(user string, err error, flag string) error {
 		return fmt.Errorf("set the password of %s: %w", user, err)
 	}
 	c.mayBeValid = true
+	if err != nil && c.original != nil {
+		return fmt.Errorf("set the password of %s: the result is unknown: %w. Repeat this command with another --file", user, err)
+	}
 	if err != nil {
 		return fmt.Errorf("set the password of %s: the result is unknown: %w. Keep %s and any earlier client file until you have seen which one logs in, "+
 			"or set another password with --%s", user, err, c.name(), flag)
@@ -209,7 +233,7 @@ func (t *acls) checkExistence(ctx context.Context, l *login) (stale []string, er
 	switch flag := replacingFlag(t.cmd); {
 	case err != nil:
 		return nil, fmt.Errorf("look up user %s: %w", l.user, err)
-	case len(mechanisms) > 0 && flag == "":
+	case len(mechanisms) > 0 && flag == "" && !command.Given(t.cmd, "from"):
 		return nil, fmt.Errorf("user %s exists, and the cluster cannot show its password; add --new-password to replace that, or use ottla acls to grant more", l.user)
 	case len(mechanisms) == 0 && flag != "":
 		return nil, fmt.Errorf("user %s does not exist; leave out --%s to create it", l.user, flag)
@@ -236,12 +260,28 @@ func reportAdded(s *command.Streams, user string, granted *aclEntries) {
 		fmt.Fprintf(s.Err, "User %s has a new password. Its open connections stay.\n", user)
 		return
 	}
+	fmt.Fprintf(s.Err, "Created user %s. %s\n", user, describeGrants(granted))
+}
+
+func reportCopied(s *command.Streams, l *login, out *clientFile, granted *aclEntries) {
+	rights := "It got no ACL, because neither --prefix nor --read-only was given."
+	if len(granted.resources) > 0 {
+		rights = describeGrants(granted)
+	}
+	fmt.Fprintf(s.Err, "User %s has the password of %s in this cluster too. %s\n", l.user, out.original.path, rights)
+	fmt.Fprintf(s.Err, "To use this cluster, change only this line of %s: bootstrap.servers=%s\n", out.name(), strings.Join(l.servers, ","))
+	if out.caFile != "" {
+		fmt.Fprintf(s.Err, "The application also needs %s, which has the CAs of both clusters.\n", out.caFile)
+	}
+}
+
+func describeGrants(granted *aclEntries) string {
 	topics, groups := granted.resources[0], granted.resources[1]
 	verbs := "read"
 	if slices.ContainsFunc(granted.of[topics], func(e aclEntry) bool { return e.operation == acl.Write }) {
 		verbs = "create, write and read"
 	}
-	fmt.Fprintf(s.Err, "Created user %s. It may %s the topics %s*, and use the groups %s*.\n", user, verbs, topics.name, groups.name)
+	return fmt.Sprintf("It may %s the topics %s*, and use the groups %s*.", verbs, topics.name, groups.name)
 }
 
 // removeUser deletes the credentials first: without its DENY entries, a user that can still log in could do more than before.

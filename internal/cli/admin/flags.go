@@ -89,7 +89,7 @@ func readProperties(file string, resolve bool) (map[string]string, error) {
 	if file == "" {
 		return map[string]string{}, nil
 	}
-	data, err := readFileOrPipe(file)
+	data, err := ReadFileOrPipe(file)
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ type pipeContent struct {
 	data []byte
 }
 
-// readFileOrPipe is os.ReadFile, but returns the same content each time for a pipe or an inherited descriptor.
-func readFileOrPipe(path string) ([]byte, error) {
+// ReadFileOrPipe is os.ReadFile, but returns the same content each time for a pipe or an inherited descriptor.
+func ReadFileOrPipe(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") // on macOS, each reader moves the same offset
 	if err != nil || (info.Mode()&fs.ModeNamedPipe == 0 && !isDescriptor) {

@@ -281,7 +281,7 @@ func (d *directory) planAdmin() error {
 	text, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		text = setProperty(d.render(adminFile, d.Hosts[0]), "ssl.truststore.certificates", certs.PropertyValue(d.authority.PEM))
+		text = config.SetProperty(d.render(adminFile, d.Hosts[0]), "ssl.truststore.certificates", certs.PropertyValue(d.authority.PEM))
 	case err != nil:
 		return unreadableKey(path, err)
 	default:
@@ -295,8 +295,8 @@ func (d *directory) planAdmin() error {
 		return err
 	}
 	chain := certs.EncodeCertificates(certs.ParseCertificates(keyStore)...)
-	text = setProperty(text, adminChain, certs.PropertyValue(chain))
-	text = setProperty(text, adminKey, certs.PropertyValue(bytes.TrimSuffix(keyStore, chain)))
+	text = config.SetProperty(text, adminChain, certs.PropertyValue(chain))
+	text = config.SetProperty(text, adminKey, certs.PropertyValue(bytes.TrimSuffix(keyStore, chain)))
 	d.plan.write(path, text, 0o600)
 	return nil
 }

@@ -252,7 +252,7 @@ func (in *installation) isEditOf(original, installed []byte) bool {
 	isOriginal := func(address string) bool {
 		return slices.Contains(controllers(original), address) && !strings.HasPrefix(address, "localhost:") // as in the sample
 	}
-	return bytes.Contains(editable(installed), []byte(in.clusterID)) || slices.ContainsFunc(controllers(installed), isOriginal)
+	return bytes.Contains(config.Editable(installed), []byte(in.clusterID)) || slices.ContainsFunc(controllers(installed), isOriginal)
 }
 
 // relocate moves the default paths into the directory of a user without root.
@@ -260,9 +260,9 @@ func (in *installation) relocate(text []byte) []byte {
 	if in.to == systemDir {
 		return text
 	}
-	text = bytes.ReplaceAll(editable(text), []byte(systemDir+"/"), []byte(in.to+"/"))
+	text = bytes.ReplaceAll(config.Editable(text), []byte(systemDir+"/"), []byte(in.to+"/"))
 	if strings.TrimSpace(property(text, "log.dirs")) == defaultDataDir {
-		text = setProperty(text, "log.dirs", in.installed("data"))
+		text = config.SetProperty(text, "log.dirs", in.installed("data"))
 	}
 	return text
 }

@@ -102,19 +102,19 @@ func (d *directory) settings(h *host, m *model) ([]byte, error) {
 		return nil, missingRack(h)
 	}
 	title := func(h *host) []byte { return fmt.Appendf(nil, "# %s, node %d of", h.Name, h.ID) }
-	text := bytes.Replace(editable(m.text), title(m.host), title(h), 1)
-	text = setProperty(text, "process.roles", "broker")
-	text = setProperty(text, "node.id", fmt.Sprint(h.ID))
-	text = setProperty(text, "listeners", m.listenersFor(h, m.cfg.Listeners))
-	text = setProperty(text, "advertised.listeners", m.listenersFor(h, m.cfg.AdvertisedListeners))
+	text := bytes.Replace(config.Editable(m.text), title(m.host), title(h), 1)
+	text = config.SetProperty(text, "process.roles", "broker")
+	text = config.SetProperty(text, "node.id", fmt.Sprint(h.ID))
+	text = config.SetProperty(text, "listeners", m.listenersFor(h, m.cfg.Listeners))
+	text = config.SetProperty(text, "advertised.listeners", m.listenersFor(h, m.cfg.AdvertisedListeners))
 	if h.Rack != "" {
-		text = setProperty(text, "broker.rack", h.Rack)
+		text = config.SetProperty(text, "broker.rack", h.Rack)
 	}
 	if h.DataDir != "" {
-		text = setProperty(text, "log.dirs", h.DataDir)
+		text = config.SetProperty(text, "log.dirs", h.DataDir)
 	}
 	text = bytes.Replace(text, []byte(autoJoinComment), nil, 1)
-	text = replaceProperty(text, "controller.quorum.auto.join.enable", "") // only for controllers
+	text = config.ReplaceProperty(text, "controller.quorum.auto.join.enable", "") // only for controllers
 	_, err := config.Load(d.file(h.Name, settingsFile), text)
 	return text, err
 }
@@ -145,38 +145,4 @@ func property(text []byte, key string) (value string) {
 		}
 	}
 	return value
-}
-
-// editable returns a properties file without a byte order mark, and with Unix line ends.
-func editable(text []byte) []byte {
-	if decoded, err := config.DecodeText(text); err == nil { // loading it reports the error
-		text = decoded
-	}
-	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
-}
-
-// setProperty writes a value, which is already escaped, in place of all entries of its key, or else at the end. All other lines stay.
-func setProperty(text []byte, key, value string) []byte {
-	return replaceProperty(text, key, key+"="+value+"\n")
-}
-
-func replaceProperty(text []byte, key, replacement string) []byte {
-	text = editable(text)
-	lines := slices.Collect(strings.Lines(strings.TrimRight(string(text), "\n") + "\n"))
-	entries, _ := config.ParseProperties("", text)
-	for _, e := range entries {
-		if e.Key != key {
-			continue
-		}
-		for i, continues := e.Line-1, true; continues && i < len(lines); i++ {
-			continues = endsInBackslash(lines[i])
-			lines[i], replacement = replacement, ""
-		}
-	}
-	return []byte(strings.Join(lines, "") + replacement)
-}
-
-func endsInBackslash(line string) bool {
-	line = strings.TrimRight(line, "\r\n")
-	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }

@@ -24,6 +24,11 @@ type Item struct {
 }
 
 func (c *comparison) compareAccess() {
+	if c.LacksTrust {
+		c.about(mirrorapi.KindTrust, "", "").warn("add the destination's CA to each client's file, as ottla users add NAME --from FILE does; "+
+			"this warning ends when the mirror's --source-config has it too",
+			"a client that trusts only the source's CA cannot connect to the destination, whose certificate is from another CA")
+	}
 	c.compareInventory(mirrorapi.KindUsers, "SCRAM users", c.Users, "ottla configs --describe --entity-type users")
 	c.compareInventory(mirrorapi.KindQuotas, "quotas", c.Quotas, "ottla configs --describe, for the entity types users, clients and ips")
 	c.compareInventory(mirrorapi.KindACLs, "ACLs", c.ACLs, "ottla acls --list")

@@ -53,6 +53,8 @@ type Clusters struct {
 	GroupSettings []GroupSettings
 	// Users, Quotas and ACLs are what clients need besides their topics.
 	Users, Quotas, ACLs Inventory
+	// LacksTrust is set if the trust store with which the mirror reaches the source would refuse the destination.
+	LacksTrust bool
 	// Unchecked lists what else could not be read, as findings without a kind.
 	Unchecked []mirrorapi.Finding
 }
@@ -90,7 +92,8 @@ func Compare(clusters *Clusters) []mirrorapi.Finding {
 	return c.findings
 }
 
-var kinds = append(slices.Clone(mirrorapi.BlockingKinds), mirrorapi.KindRetention, mirrorapi.KindSettings, mirrorapi.KindUsers, mirrorapi.KindQuotas, mirrorapi.KindACLs, mirrorapi.KindUnchecked)
+var kinds = append(slices.Clone(mirrorapi.BlockingKinds), mirrorapi.KindRetention, mirrorapi.KindSettings,
+	mirrorapi.KindTrust, mirrorapi.KindUsers, mirrorapi.KindQuotas, mirrorapi.KindACLs, mirrorapi.KindUnchecked)
 
 // compareSource reports a source that was not read. That blocks unless every topic is promoted already, as it is
 // when an operator repeats the command after the source was shut down.

@@ -34,6 +34,7 @@ const (
 const (
 	KindRetention Kind = "retention"
 	KindSettings  Kind = "settings"
+	KindTrust     Kind = "trust" // the source's clients may refuse the destination's certificate
 	KindUsers     Kind = "users"
 	KindQuotas    Kind = "quotas"
 	KindACLs      Kind = "acls"

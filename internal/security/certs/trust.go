@@ -58,6 +58,9 @@ func JVMAuthorities(log *slog.Logger) ([]*x509.Certificate, error) {
 	return trusted, nil
 }
 
+// Verify says why a client with this store would reject the certificate of a server.
+func (s *Store) Verify(server *Store) error { return s.current.Load().trusts(server.current.Load()) }
+
 // VerifyOwn says why a node with the same trust store would reject this store's certificate. Java
 // accepts some that Go rejects: those signed with SHA-1, and those of an expired authority.
 func (s *Store) VerifyOwn() error {
