@@ -186,7 +186,7 @@ cli/admin, metadata/acl < cli/access;
 cli/admin < cli/perf < cli;
 NONE < cli/systemd < cli/serve;
 cli/systemd, env/real, node < cli/founding < cli/serve, cli/quorum;
-cli/command, cli/founding < cli/setup < cli;
+cli/admin, cli/founding < cli/setup < cli;
 cli/admin, limits/budget < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;

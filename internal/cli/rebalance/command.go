@@ -271,6 +271,9 @@ func (r *run) propose(ctx context.Context, toExecute bool) (*survey, *balance.Re
 	if err := r.checkMinISR(ctx, plan.Moves, toExecute); err != nil {
 		return nil, nil, err
 	}
+	if err := r.checkTiering(ctx, plan.Moves); err != nil {
+		return nil, nil, err
+	}
 	r.printPlan(s, plan)
 	return s, plan, r.writeJSON(s, plan.Moves)
 }

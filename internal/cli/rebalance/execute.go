@@ -134,6 +134,9 @@ func (r *run) planAgain(ctx context.Context, goals balance.Goals) (*survey, *bal
 			if fatal == nil {
 				fatal = r.checkMinISR(ctx, plan.Moves, true /* toExecute */)
 			}
+			if fatal == nil {
+				fatal = r.checkTiering(ctx, plan.Moves)
+			}
 			if fatal == nil && r.meter.plans == 0 {
 				r.printLoads(s, plan.Before, plan.After)
 				fatal = r.writeJSON(s, plan.Moves)

@@ -28,7 +28,7 @@ controllers, and further ones are brokers. One host gives a single node. The clu
 applications, ACLs, three replicas, and an fsync before each acknowledgement.
 
 In that directory, run it with --add to add brokers, or without a new host to renew all certificates, which last a year. It keeps
-the CA, the ids and your edits. A new broker gets a copy of the last broker's server.properties. A second cluster needs its own --dir.`,
+the CA, the ids and your settings. A new broker gets a copy of the last broker's server.properties. A second cluster needs its own --dir.`,
 		Example: `  ottla init kafka-1 kafka-2 kafka-3
   ottla init --controllers ctl-1,ctl-2,ctl-3 kafka-1 kafka-2 kafka-3 --rack kafka-1=a,kafka-2=b,kafka-3=c
   ottla init --add kafka-4    # in the directory: add a broker

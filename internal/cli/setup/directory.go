@@ -33,6 +33,8 @@ const (
 	keyStoreFile = "node.pem"
 	settingsFile = "server.properties"
 	installFile  = "install.sh"
+	// brokersFile has the addresses of the other brokers, one on a line.
+	brokersFile = "brokers"
 	// grownFile is in the directory of a single node once hosts have been added to it.
 	grownFile = "has-peers"
 )
@@ -155,6 +157,9 @@ func (d *directory) prepare(r *request, now time.Time) (err error) {
 			return err
 		}
 	}
+	for _, h := range d.Hosts {
+		d.planInstaller(h)
+	}
 	if renewsAll || !exists(d.file(adminFile)) {
 		return d.planAdmin()
 	}
@@ -257,8 +262,14 @@ func (d *directory) planHost(h *host, m *model) error {
 	d.plan.write(path, keyStore, 0o600)
 	d.plan.writeIfMissing(d.file(h.Name, caFile), d.authority.PEM, 0o644)
 	d.plan.writeIfMissing(d.file(h.Name, settingsFile), settings, 0o600) // it may come to hold passwords
-	d.plan.writeIfMissing(d.file(h.Name, installFile), d.render(installFile, h), 0o755)
 	return nil
+}
+
+// planInstaller rewrites the files that hold no edit of the user, so that they follow the release and the added hosts.
+func (d *directory) planInstaller(h *host) {
+	others := d.addresses(brokerPort, func(other *host) bool { return other.IsBroker && other != h })
+	d.plan.write(d.file(h.Name, brokersFile), []byte(strings.Join(others, "\n")+"\n"), 0o644)
+	d.plan.write(d.file(h.Name, installFile), d.render(installFile, h), 0o755)
 }
 
 func withoutRepeats(list []string) (distinct []string) {

@@ -207,7 +207,7 @@ func TestANewBrokerInheritsEdits(t *testing.T) {
 	_, err := tryInit(dir, "--add d")
 	wantError(t, err, "d needs one too")
 	runIn(t, dir, "--add c d --rack d=r4")
-	if got := changed(before, contents(t, dir)); got != "d/ca.pem d/install.sh d/node.pem d/server.properties ottla-init.json" {
+	if got := changed(before, contents(t, dir)); got != "a/brokers b/brokers c/brokers d/brokers d/ca.pem d/install.sh d/node.pem d/server.properties ottla-init.json" {
 		t.Errorf("changed: %s", got)
 	}
 	wantSettings(t, dir, "d", "node.id=31", "process.roles=broker", "broker.rack=r4", "log.retention.hours=5", "controller.quorum.auto.join.enable=",

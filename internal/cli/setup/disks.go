@@ -20,7 +20,7 @@ import (
 )
 
 // planDisks checks that the node's empty directories may be formatted, and gives them to the node's user.
-func (in *installation) planDisks(cfg *config.Node) error {
+func (in *installation) planDisks(ctx context.Context, cfg *config.Node) error {
 	mounts, err := founding.ReadMounts("/")
 	if err != nil {
 		return err
@@ -59,6 +59,11 @@ func (in *installation) planDisks(cfg *config.Node) error {
 	}
 	if err != nil {
 		return err
+	}
+	if isEmptyNode && cfg.HasRole(config.RoleBroker) {
+		if err := in.compareWithCluster(ctx, cfg); err != nil {
+			return err
+		}
 	}
 	in.receipt.Mounts = map[string]string{}
 	for _, dir := range dataDirs(cfg) {

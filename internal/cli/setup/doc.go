@@ -3,9 +3,10 @@
 //
 // Called by cli through the table of tools.
 //
-// Never contacts a host, never starts a process, and never replaces a key that it could not read or that another CA has
+// ottla init never contacts a host. This package never starts a process, and never replaces a key that it could not read or that another CA has
 // signed. Each run makes all its checks before its first write.
 //
 // Start at command.go. layout.go turns the command line into hosts, and directory.go plans their files. On a host,
-// templates/install.sh runs install.go, whose disks.go decides whether an empty directory may be formatted.
+// templates/install.sh runs install.go, whose disks.go decides whether an empty directory may be formatted,
+// and whose compare.go asks the running brokers for their settings.
 package setup

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -47,6 +48,7 @@ type installation struct {
 	from, to, units      string
 	host, clusterID      string
 	isNewDisk, behindNAT bool
+	mayDiffer            bool
 
 	owner   owner // of the key and the data
 	fsys    env.FS
@@ -69,7 +71,7 @@ func NewInstallFiles(s *command.Streams) *cobra.Command {
 			if in.owner, err = lookUpOwner(userName); err != nil {
 				return err
 			}
-			return in.run()
+			return in.run(cmd.Context())
 		},
 	}
 	f := cmd.Flags()
@@ -81,6 +83,7 @@ func NewInstallFiles(s *command.Streams) *cobra.Command {
 	f.StringVar(&in.clusterID, "cluster-id", "", "the cluster's `id`")
 	f.BoolVar(&in.isNewDisk, "new-disk", false, "the host's data is gone for good")
 	f.BoolVar(&in.behindNAT, "behind-nat", false, "this machine is that host, although it has no address of that name")
+	f.BoolVar(&in.mayDiffer, "different-settings", false, "the broker is meant to differ from the running ones")
 	return command.Declare(cmd, command.Changes)
 }
 
@@ -97,7 +100,7 @@ func lookUpOwner(name string) (owner, error) {
 	return owner{uid, gid}, errors.Join(uidErr, gidErr)
 }
 
-func (in *installation) run() error {
+func (in *installation) run(ctx context.Context) error {
 	in.fsys = real.New(real.Options{}).FS()
 	in.to = filepath.Clean(in.to)
 	if !plainPath.MatchString(in.to) || in.to == filepath.Clean(in.from) {
@@ -116,7 +119,7 @@ func (in *installation) run() error {
 	if err != nil {
 		return err
 	}
-	if err := in.planDisks(cfg); err != nil {
+	if err := in.planDisks(ctx, cfg); err != nil {
 		return err
 	}
 	if err := in.planUnits(cfg); err != nil {

@@ -176,3 +176,40 @@ func TestThePackagesSampleIsNoEdit(t *testing.T) {
 	m.install()
 	wantSettings(t, m.to, "", "inter.broker.listener.name=SSL")
 }
+
+func TestAnOlderDirectoryFormatsNoBroker(t *testing.T) {
+	m := newMachine(t, loopbackHosts)
+	check(t, os.Remove(m.source(brokersFile)))
+	write(t, m.source(installFile), "older")
+	m.refuses("127.0.0.1", "run ottla init")
+	runIn(t, m.cluster, "")
+	if out := m.install(); !strings.Contains(out, "not compared") || read(t, m.source(installFile)) == "older" {
+		t.Errorf("the script is not rewritten, or the silent brokers are not mentioned: %s", out)
+	}
+	check(t, os.Remove(m.source(brokersFile)))
+	m.install() // a formatted host needs no comparison
+}
+
+func TestOnlyAValueThatNoBrokerHasIsMissing(t *testing.T) {
+	base := read(t, filepath.Join(newCluster(t, "a b c"), "a", settingsFile))
+	alike := func(lines string) map[string]string {
+		cfg, err := config.Load("", []byte(base+lines+"\n"))
+		check(t, err)
+		return cfg.Alike()
+	}
+	for _, c := range []struct{ own, first, second, want string }{
+		{"log.dirs=/a,/b\nbroker.rack=x", "", "", ""},
+		{"log.retention.hours=1", "log.retention.minutes=60", "log.retention.ms=3600000", ""},
+		{"super.users=User:a; User:b", "super.users=User:b;User:a", "", ""},
+		{"log.retention.hours=-1", "", "log.retention.hours=-1", ""},
+		{"", "log.retention.hours=-1", "log.retention.hours=-1", "log.retention.ms=-1"},
+		{"", "log.retention.ms=5", "log.retention.ms=6", "log.retention.ms=5\n# Another broker has log.retention.ms=6"},
+		{"", `super.users=User:O=a\\,b`, `super.users=User:O=a\\,b`, `super.users=User:O=a\\,b`},
+	} {
+		running := []map[string]string{alike(c.first), alike(c.second)}
+		got := strings.Join(missingLines(alike(c.own), running), "\n")
+		if got != c.want || missingLines(alike(c.own+"\n"+got), running) != nil {
+			t.Errorf("%q beside %q and %q lacks %q, or these lines do not help", c.own, c.first, c.second, got)
+		}
+	}
+}

@@ -33,9 +33,10 @@ type topicFacts struct {
 	HasAuthorizer *bool               `json:"hasAuthorizer"`
 	ACLs          []admin.ACLJSON     `json:"acls"`
 
-	counted      counted
-	isEmpty      bool
-	hasAllGroups bool
+	counted       counted
+	retentionNote string // says where the replicas differ
+	isEmpty       bool
+	hasAllGroups  bool
 }
 
 func (r *run) explainTopic(ctx context.Context, name string) error {
@@ -57,7 +58,7 @@ func (r *run) explainTopic(ctx context.Context, name string) error {
 	gathering.Go(func() { f.Size, f.DiskSize = r.readSizes(ctx, b).of(topic) })
 	gathering.Go(func() { f.counted = r.count(ctx, b, traffic.Query{Topic: name}) })
 	gathering.Go(func() { r.readNewestRecord(ctx, topic, f) })
-	gathering.Go(func() { r.readRetention(ctx, f) })
+	gathering.Go(func() { r.readRetention(ctx, topic, b, f) })
 	gathering.Go(func() { r.readProtection(ctx, f) })
 	gathering.Go(func() { r.readGroups(ctx, f) })
 	gathering.Go(func() { r.readACLs(ctx, f) })
@@ -90,24 +91,6 @@ func (r *run) readNewestRecord(ctx context.Context, topic kmsg.MetadataResponseT
 
 // lastJSONTime is the end of the year 9999 in milliseconds. A producer can send any timestamp, but JSON has no later time.
 const lastJSONTime = 253_402_300_799_999
-
-// retentionKeys are the settings that decide how long a topic keeps a record.
-var retentionKeys = []string{
-	"cleanup.policy", "retention.ms", "retention.bytes", "max.compaction.lag.ms", "delete.retention.ms", "remote.storage.enable",
-}
-
-func (r *run) readRetention(ctx context.Context, f *topicFacts) {
-	query := admin.ConfigQuery{Type: kmsg.ConfigResourceTypeTopic, Keys: retentionKeys}
-	described, err := r.DescribeConfigs(ctx, query, []string{f.Topic}).Get(f.Topic)
-	if err != nil {
-		r.leaveOut("the retention, which needs DescribeConfigs on the topic", err)
-		return
-	}
-	f.Retention = map[string]string{}
-	for _, key := range retentionKeys {
-		f.Retention[key] = admin.ValueOf(described, key)
-	}
-}
 
 func (r *run) readProtection(ctx context.Context, f *topicFacts) {
 	const key = config.ProtectedTopicsKey

@@ -84,7 +84,7 @@ func (f *topicFacts) retentionText() string {
 			parts = append(parts, key+"="+f.Retention[key]+" (for ever)")
 		}
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(parts, ", ") + f.retentionNote
 }
 
 func periodText(d time.Duration) string {

@@ -226,6 +226,7 @@ var explanations = []struct {
 func (o *Observation) Diagnose() ([]Finding, Summary) {
 	all := slices.Concat(o.formatFindings(), o.setbackFindings(), o.quorumFindings(), o.reachFindings(), o.partitionFindings(),
 		o.conditionFindings(), o.episodeFindings(), o.listenerFindings(), o.certificateFindings(), o.releaseFindings(), o.protectionFindings())
+	all = append(all, o.settingFindings()...)
 	all = groupSymptoms(all)
 	o.countAffected(all)
 	all = slices.Concat(all, o.hangingFindings(), o.applicationFindings())

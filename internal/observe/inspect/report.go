@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/mirror"
@@ -39,6 +40,9 @@ func (i *Inspector) report(ctx context.Context) condition.Report {
 	r.Time, r.Setbacks = n.Env().Now(), n.Conditions().Setbacks()
 	r.Identity, r.Certificates = n.Identity(), n.Certificates()
 	r.Unwritable = n.Unwritable()
+	if n.Broker() != nil {
+		r.Alike = n.Config().Alike()
+	}
 	kept := n.Logs().Kept()
 	if !n.DiskStalled() {
 		ctx, cancel := context.WithTimeout(ctx, Timeout/5)
@@ -124,7 +128,21 @@ func (i *Inspector) visibleReport(access *rpc.Context, r condition.Report, clien
 	r.Unwritable = maps.Clone(r.Unwritable)
 	maps.DeleteFunc(r.Unwritable, func(topic string, _ []int32) bool { return isHidden(topic) })
 	r.Clients = visibleClients(access, clients)
+	r.Alike = visibleSettings(access, r.Alike)
 	return &r
+}
+
+// visibleSettings needs the right of DescribeConfigs. That API hides the super users, so they go only to a principal
+// with Alter on the cluster.
+func visibleSettings(access *rpc.Context, all map[string]string) map[string]string {
+	if !access.MayCluster(acl.DescribeConfigs) {
+		return nil
+	}
+	visible := maps.Clone(all)
+	if !access.MayCluster(acl.Alter) {
+		delete(visible, config.SuperUsersKey)
+	}
+	return visible
 }
 
 // visibleClients gives the whole table of refusals only to a principal with Alter on the cluster, which can grant any right.

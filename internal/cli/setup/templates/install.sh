@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs and starts node {{.ID}} of cluster {{.ClusterID}}. Run it on {{.Name}}, and again after a renewal
 # of the certificates, an edit of server.properties, or a replaced disk. It never restarts a node that runs.
+# Each ottla init rewrites this script.
 set -eu
 umask 027
 PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
@@ -10,7 +11,9 @@ usage='Usage: sudo sh install.sh [flags]
   --dir DIR      keep everything in DIR and run as the calling user, without root or systemd
   --no-start     leave the start to you or your service manager
   --new-disk     confirm that the data of this host is gone for good, and that its disk is not just unmounted
-  --behind-nat   confirm that this machine is {{.Name}}, although it has no address of that name'
+  --behind-nat   confirm that this machine is {{.Name}}, although it has no address of that name
+  --different-settings
+                 confirm that this new broker is meant to differ from the running ones, as in its retention'
 
 fail() {
 	echo "install.sh: $1" >&2
@@ -26,7 +29,7 @@ while [ $# -gt 0 ]; do
 		shift
 		;;
 	--no-start) starts=false ;;
-	--new-disk | --behind-nat) confirmed="$confirmed $1" ;;
+	--new-disk | --behind-nat | --different-settings) confirmed="$confirmed $1" ;;
 	-h | --help) echo "$usage" && exit ;;
 	*) fail "$1 is no flag. $usage" ;;
 	esac

@@ -1,0 +1,47 @@
+package manual
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestInitWithEditedHosts adds a broker after the others' installed files have got an unlimited retention and tiering.
+func TestInitWithEditedHosts(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t, 4)
+	n.admin(n.block("Write the files", 0))
+	n.admin(n.installTogether(threeHosts...)+"ottla health --wait 80s", fmt.Sprintf(healthy, 3))
+	restart := func(hosts ...string) {
+		for _, host := range hosts {
+			n.switchOff(host)
+			n.boot(host)
+		}
+		n.admin(n.installTogether(hosts...) + "ottla health --wait 80s")
+	}
+	const edits = `printf '%s\n' log.retention.hours=-1 remote.log.storage.system.enable=true ottla.remote.storage.url=file:///var/lib/ottla/.tier`
+	for _, host := range threeHosts {
+		n.admin(edits + " | ssh " + host + " tee -a /etc/ottla/server.properties")
+	}
+	restart(threeHosts...)
+	n.admin(`ottla topics --create --topic plain --partitions 4; ottla topics --create --topic tiered --partitions 4 --config remote.storage.enable=true
+		ottla init --add kafka-4`)
+	refusal := n.refused(n.install("kafka-4"), `(?m)Nothing was changed.*\nlog.retention.ms=-1\nottla.remote.storage.url=.*\nremote.log.storage.system.enable=true$`)
+	n.admin("ssh kafka-4 ls -A /var/lib/ottla", `\A\z`)
+
+	n.admin(n.install("kafka-4")+" --different-settings; ottla health --wait 80s",
+		`log.retention.ms is "-1" on brokers 1,2,3, and "604800000" on broker 4`, `remote.log.storage.system.enable is "false" on broker 4`)
+	n.admin("ottla explain topic plain", `retention.ms=-1 \(for ever\)\n`)
+	n.admin("ottla topics --create --topic spread --replica-assignment 1:2:4; ottla explain topic spread", `\(7 days\).*the shortest, on broker 4`)
+	n.refused("ottla rebalance --execute", "cannot move the tiered topic tiered to broker 4")
+	n.admin("ottla topics --delete --topic spread")
+
+	// The printed lines let a new machine in, although no other broker runs with its old file.
+	n.switchOff("kafka-4")
+	n.admin("rm -r $MACHINES/kafka-4/etc $MACHINES/kafka-4/work")
+	n.newDisk("kafka-4")
+	n.boot("kafka-4")
+	n.admin("grep '^[a-z.]*=' >>kafka-4/server.properties <<'END'\n" + refusal + "END")
+	n.admin(n.install("kafka-4")+"; ottla health --wait 80s", "4 of 4 brokers")
+	n.admin("! ottla health | grep differ")
+	n.admin("ottla rebalance --execute", "Done: changed")
+}
