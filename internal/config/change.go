@@ -31,6 +31,9 @@ func (l Layers) CheckChange(next Layers, level Level) error {
 		if l.Node.FixesProviders && strings.HasPrefix(key, providersKey) {
 			return fmt.Errorf("%s would let clients read the files of a development cluster's machine; declare the provider with --override", key)
 		}
+		if !l.Node.Bool(dynamicProvidersKey) && strings.HasPrefix(key, providersKey) {
+			return fmt.Errorf("%s would let clients read the node's files, which %s=false forbids; declare the provider in the node's file", key, dynamicProvidersKey)
+		}
 		if err := checkClassNames(key, value); err != nil {
 			return err
 		}

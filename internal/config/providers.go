@@ -25,6 +25,9 @@ const (
 // maxReferencedFile bounds a file that a setting names, in bytes.
 const maxReferencedFile = 16 << 20
 
+// dynamicProvidersKey is false on a node that takes providers only from its file.
+const dynamicProvidersKey = "ottla.dynamic.config.providers.enable"
+
 // placeholder matches ${provider:key} and ${provider:path:key}.
 var placeholder = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 

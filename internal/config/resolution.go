@@ -50,7 +50,7 @@ func (l Layers) Resolve() *Resolution {
 	for key, e := range l.Node.originals {
 		declared[key] = e.Value
 	}
-	if !l.Node.FixesProviders {
+	if !l.Node.FixesProviders && l.Node.Bool(dynamicProvidersKey) {
 		maps.Copy(declared, l.Cluster)
 		maps.Copy(declared, l.Broker)
 	}

@@ -317,3 +317,30 @@ func TestGitTakesNoSecret(t *testing.T) {
 		t.Errorf("Git would take %s", got)
 	}
 }
+
+func TestOnlyTheFileDeclaresConfigProviders(t *testing.T) {
+	t.Setenv("SETUP_TEST_NAME", "secret")
+	const class = "org.apache.kafka.common.config.provider.EnvVarConfigProvider"
+	const key = "listener.name.ssl.ssl.key.password"
+	declared := map[string]string{"config.providers": "env", "config.providers.env.class": class}
+	text := read(t, filepath.Join(newCluster(t, "a b c"), "a", settingsFile))
+	for _, c := range []struct {
+		lines             string
+		accepts, resolves bool
+	}{
+		{"", false, false},
+		{"config.providers=env\nconfig.providers.env.class=" + class, false, true},
+		{"ottla.dynamic.config.providers.enable=true", true, true},
+	} {
+		cfg, err := config.Load("", []byte(text+c.lines))
+		check(t, err)
+		next := config.Layers{Node: cfg, Cluster: declared}
+		if err := (config.Layers{Node: cfg}).CheckChange(next, config.ClusterLevel); (err == nil) != c.accepts {
+			t.Errorf("with %q, a dynamic provider gives the error %v", c.lines, err)
+		}
+		next.Broker = map[string]string{key: "${env:SETUP_TEST_NAME}"}
+		if value, _ := next.Resolved().Value(config.BrokerLevel, key); (value == "secret") != c.resolves {
+			t.Errorf("with %q, the placeholder becomes %q", c.lines, value)
+		}
+	}
+}
