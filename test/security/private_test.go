@@ -67,6 +67,7 @@ var privateTrials = map[int]trial{
 		r.UnknownTags = protocol.WithBrokerFile(nil, "{}")
 	})),
 	20344: denied("controller", 1, protocol.NewBrokerHeartbeatRequest()),
+	20345: tryRevocation,
 	20360: denied("controller", 0, protocol.NewEnvelopeRequest()),
 	20371: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Logs: []protocol.ReportedLog{{}}}),
 	20372: denied("controller", 0, &protocol.ReportRequest{BrokerID: 1, Health: protocol.BrokerHealth{SlowCheckpoint: time.Second}}),
@@ -131,6 +132,16 @@ func (w *world) poseAsNode(listener, user string, l protocol.Lineage) *protocol.
 	req := &protocol.ApiVersionsRequest{ClientSoftwareName: "ottla", ClientSoftwareVersion: "1"}
 	req.SetLineage(l)
 	return w.send(listener, user, req, 3).(*protocol.ApiVersionsResponse)
+}
+
+func tryRevocation(w *world, user string) {
+	tag := []wire.Tag{{Number: protocol.RevocationTag}}
+	revoke := &protocol.AlterUserScramCredentialsRequest{Upsertions: []protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion{
+		{Name: user, Mechanism: 2, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 64), UnknownTags: tag},
+	}}
+	w.expectDenial("broker", user, revoke, 0)
+	w.expectDenial("controller", user, revoke, 0)
+	w.expectDenial("broker", user, &protocol.DescribeUserScramCredentialsRequest{UnknownTags: tag}, 0)
 }
 
 func with[R any](req R, change func(R)) R {

@@ -54,9 +54,10 @@ func waitLine(w condition.Wait) string {
 		return waited + awaited(w) + ", which are missing or have the wrong partition counts"
 	case condition.AwaitsTransaction:
 		return waited + describeTransaction(w.Transaction) + "; that transaction has offsets of the group, so a member that gets their partitions cannot start"
+	default:
+		return fmt.Sprintf("%s%s%s%s%s; that wait times out within %v", waited, awaited(w), labelled(" of client ", quoted(w.Member.Client)),
+			labelled(" at ", strings.TrimPrefix(w.Member.Host, "/")), labelled(" ", awaitedSteps[w.For]), w.Left.Round(time.Second))
 	}
-	return fmt.Sprintf("%s%s%s%s%s; that wait times out within %v", waited, awaited(w), labelled(" of client ", quoted(w.Member.Client)),
-		labelled(" at ", strings.TrimPrefix(w.Member.Host, "/")), labelled(" ", awaitedSteps[w.For]), w.Left.Round(time.Second))
 }
 
 func waitHistory(g condition.GroupProgress) (lines []string) {
