@@ -69,7 +69,6 @@ func TestPagesOnTheClustersSize(t *testing.T) {
 	n.follow("Move a partition", 1, `brokers? [\d,]+`)
 
 	n.follow("Remove a broker", 0, numbers)
-	n.admin(n.block("Remove a broker", 2))
 	n.admin("ssh kafka-4 systemctl stop ottla")
 	n.follow("Remove a broker", 1)
 	n.admin("ottla health --wait 80s", "3 of 3 brokers")
