@@ -155,6 +155,19 @@ func TestALeakIsNotCalledClosedWhileABrokerIsSilent(t *testing.T) {
 	})
 }
 
+// One's own login is the slow case, because the confirmation needs new connections.
+func TestALeakIsConfirmedOverASlowWay(t *testing.T) {
+	for _, slow := range []way{{delay: 300 * time.Millisecond}, {delay: time.Second}, {loginDelay: 11 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, condition{secured: true}, true)
+			w.expect(t.Context(), "users add ops --file $DIR/old", `exit 0`)
+			w.expect(t.Context(), "acls --add --allow-principal User:ops --operation All --cluster", `exit 0`)
+			w.way = slow
+			w.expect(t.Context(), "users add ops --leaked --file $DIR/new --command-config $DIR/old", `(?s)connections are closed.*exit 0`)
+		})
+	}
+}
+
 // The broker learns of the leak and of a later, plain change at once.
 func TestABrokerThatLagsClosesTheConnectionsOfALeakedPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/security/jaas"
 )
 
+// A distant cluster or a slow login stretches both times.
 const (
 	// revocationPatience is longer than the controller needs to fence a broker that has just died.
 	revocationPatience = 20 * time.Second
@@ -85,7 +86,7 @@ func (r *revocation) await(ctx context.Context) error {
 	began := time.Now()
 	for tries := 0; ; tries++ {
 		err := r.ask(ctx)
-		if err == nil || time.Since(began) > revocationPatience || !admin.Pause(ctx, tries) {
+		if err == nil || time.Since(began) > r.client.Stretch(revocationPatience) || !admin.Pause(ctx, tries) {
 			return err
 		}
 	}
@@ -108,7 +109,7 @@ func (r *revocation) ask(ctx context.Context) error {
 			pending = append(pending, b.NodeID)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, revocationRound)
+	ctx, cancel := r.client.Within(ctx, revocationRound)
 	defer cancel()
 	results := admin.Singly(ctx, admin.ToNodes(r.client, func(id int32) int32 { return id }), pending, func(n admin.Node, _ int32) (bool, error) {
 		return configs.HasRevocationMark(ctx, n, r.user, r.mark)

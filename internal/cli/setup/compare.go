@@ -20,7 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 )
 
-// compareTimeout is how long a broker may take to tell its settings.
+// compareTimeout is how long a broker may be silent. It does not limit the handshake with a distant one.
 const compareTimeout = 5 * time.Second
 
 // compareWithCluster keeps an empty broker from joining with settings that the others have only in their installed files.
@@ -65,8 +65,6 @@ func (in *installation) askBrokers(ctx context.Context, addresses []string) ([]m
 		return nil, fmt.Errorf("ask the brokers in %s for their settings: %w", filepath.Join(in.from, brokersFile), err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
-	defer cancel()
 	all := make([]map[string]string, len(addresses))
 	var asking sync.WaitGroup
 	for i, address := range addresses {
