@@ -265,8 +265,10 @@ func TestNoCertificateOutlivesItsCA(t *testing.T) {
 }
 
 func TestTheUnitIsThePackages(t *testing.T) {
-	if read(t, "templates/"+unitFile) != read(t, "../../../packaging/linux/"+unitFile) {
-		t.Errorf("copy packaging/linux/%s to templates", unitFile)
+	for _, name := range []string{unitFile, backupUnitFile, backupFlagsFile} {
+		if read(t, "templates/"+name) != read(t, "../../../packaging/linux/"+name) {
+			t.Errorf("copy packaging/linux/%s to templates", name)
+		}
 	}
 }
 
