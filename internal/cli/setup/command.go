@@ -39,6 +39,7 @@ the CA, the ids and your settings. A new broker gets a copy of the last broker's
 	f := cmd.Flags()
 	f.String("dir", "", "the `directory` to write (default: the current one if it is from ottla init, else "+defaultDir+")")
 	f.Bool("add", false, "add each HOST as a broker to the cluster of an existing directory")
+	f.String("remove", "", "take this `host`, which has left the cluster, out of the directory's files")
 	f.StringSlice("controllers", nil, "three or five `hosts` that are only controllers; each HOST is then only a broker")
 	f.StringSlice("rack", nil, "a broker's rack or zone, as `HOST=RACK`; give one for each broker, or none")
 	f.StringSlice("name", nil, "a further name or IP address for a host's certificate, as `HOST=NAME`")
@@ -59,6 +60,9 @@ func runInit(s *command.Streams, cmd *cobra.Command, args []string) error {
 		path = "."
 	case path == "":
 		path = defaultDir
+	}
+	if command.Given(cmd, "remove") {
+		return runRemove(s.Out, cmd, path, args)
 	}
 	done, err := writeDirectory(path, r, time.Now())
 	if err != nil {

@@ -135,7 +135,8 @@ func (o *Observation) missingVoters() []Finding {
 		Evidence: []string{fmt.Sprintf("the voters are %v, and node %d has controller.quorum.bootstrap.servers=%s",
 			slices.Sorted(maps.Keys(self.Voters)), self.NodeID, strings.Join(self.Controllers, ","))},
 		Remedies: []string{"a running controller with controller.quorum.auto.join.enable=true adds itself; add any other observer with ottla metadata-quorum add-controller; " +
-			"one that runs but is no observer may have been formatted with --standalone"},
+			"one that runs but is no observer may have been formatted with --standalone",
+			"if you have removed a controller on purpose, take its address out of that setting, as ottla init --remove does, and restart the nodes"},
 		Next: []string{"metadata-quorum", "describe", "--replication"},
 	}}
 }
