@@ -1,6 +1,11 @@
 package cli
 
 import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,10 +17,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
@@ -67,7 +74,7 @@ func TestAUserFromAddToRemove(t *testing.T) {
 	asAdmin("configs --alter --user shop --add-config producer_byte_rate=1000000", "Completed")
 	asAdmin("configs --alter --user shop --client c --add-config consumer_byte_rate=1000000", "Completed")
 	r.await("ottla configs --describe --user shop --client c --command-config admin.properties", "consumer_byte_rate")
-	asAdmin("users remove shop", "Removed user shop: 2 credentials, 10 ACLs, 2 quotas.")
+	asAdmin("users remove shop", "Removed user shop: 2 credentials, 11 ACLs, 2 quotas.")
 	r.await("ottla users remove shop --command-config admin.properties", "has no password, ACL or quota")
 	asAdmin("acls --list", "User:other")
 
@@ -240,10 +247,103 @@ func TestOneClientFileServesTwoClusters(t *testing.T) {
 	expect(second, "topics --list --command-config $DIR/both", "invalid credentials")
 	expect(second, "topics --list --command-config $DIR/safe-both", "shop.orders")
 
+	expect(first, "users add worker --client connect --file $DIR/worker", "exit 0")
+	expect(second, "users add worker --from $DIR/worker --allow Read:topic:t --file $DIR/worker-both", `too\. It has Read on topic t\.\n.*exit 0`)
+	if both := read("worker-both"); strings.Count(both, "BEGIN") != 8 || strings.Count(both, "sasl.jaas.config=") != 4 {
+		t.Errorf("one of a worker's four logins lacks a CA:\n%s", both)
+	}
+
+	expect(first, "users add go --client json --file $DIR/go", "exit 0")
+	needs(t, os.WriteFile(filepath.Join(dir, "go"), []byte(strings.Replace(read("go"), "{", `{"own": 9007199254740993,`, 1)), 0o600))
+	expect(second, "users add go --from $DIR/go --file $DIR/go-both", "exit 0")
+	if !strings.Contains(read("go-both"), `"own": 9007199254740993`) {
+		t.Errorf("the copy has lost a value:\n%s", read("go-both"))
+	}
+	logInWithJSON(t, read("go-both"), "")
+	logInWithJSON(t, read("go-both"), second.BootstrapServers())
+
 	expect(first, "users add py --client librdkafka --file $DIR/py", "exit 0")
 	expect(second, "users add py --from $DIR/py", "add --file")
 	expect(second, "users add py --from $DIR/py --read-only --file $DIR/py-both", "It may read the topics py.*exit 0")
 	if !strings.Contains(read("py-both"), "ssl.ca.location="+dir+"/py-both.ca.pem\n") || strings.Count(read("py-both.ca.pem"), "BEGIN") != 2 {
 		t.Errorf("the copy for librdkafka lacks a CA:\n%s", read("py-both"))
 	}
+}
+
+// logInWithJSON is an application that has only its client file, and perhaps another address.
+func logInWithJSON(t *testing.T, text, address string) {
+	t.Helper()
+	var file struct {
+		Servers  string `json:"bootstrap.servers"`
+		User     string `json:"sasl.username"`
+		Password string `json:"sasl.password"`
+		CA       string `json:"ssl.ca.pem"`
+	}
+	needs(t, json.Unmarshal([]byte(text), &file))
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM([]byte(file.CA))
+	client, err := kgo.NewClient(kgo.SeedBrokers(cmp.Or(address, file.Servers)), kgo.DialTLSConfig(&tls.Config{RootCAs: trusted}),
+		kgo.SASL(scram.Auth{User: file.User, Pass: file.Password}.AsSha512Mechanism()))
+	needs(t, err)
+	defer client.Close()
+	needs(t, client.Ping(t.Context()))
+}
+
+func TestAUserGetsWhatAllowNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		for _, bad := range []string{"Read", "Read:topic", "Read:topic:", "Read:topics:a", "Read:topic:a*b", "Read:topic:**", "Alter:cluster:x"} {
+			w.expect(t.Context(), "users add app --allow "+bad, `(?s)write OPERATIONS:cluster or.*exit [12]`)
+		}
+		for _, bad := range []string{"Write:group:a", "Raed:topic:a", ":topic:a", "Read,:topic:a", "Any:topic:a"} {
+			w.expect(t.Context(), "users add app --allow "+bad, `(?s)does not apply.*exit [12]`)
+		}
+		for _, topic := range []string{"app.a-repartition", "app.kept", "theirs", "theirs2"} {
+			w.expect(t.Context(), "topics --create --topic "+topic, `exit 0`)
+		}
+		w.expect(t.Context(), "users add app --file $DIR/app --allow Read:topic:theirs --allow Delete:topic:app.a-* --allow Describe:group:* --allow Describe:cluster",
+			`(?s)groups app\.\*\. It has Read on topic theirs; Delete on topic app.a-\*; Describe on group \*; Describe on cluster\..*exit 0`)
+		w.expect(t.Context(), "users add app --new-password --allow Read:topic:t", `cannot be combined`)
+		w.expect(t.Context(), "acls --list --group *", `User:app`)
+		const asApp = " --command-config $DIR/app"
+		w.expect(t.Context(), "topics --list"+asApp, `(?m)^theirs\n+exit 0`)
+		w.expect(t.Context(), "topics --delete --topic app.kept"+asApp, `(?i)authoriz`)
+		w.expect(t.Context(), "topics --delete --topic app.a-repartition"+asApp, `exit 0`)
+	})
+}
+
+func TestAUserConfiguresItsGroupsButWritesNoLettersToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{secured: true}, true)
+		w.expect(t.Context(), "users add app --file $DIR/app --allow Write:topic:dlq.app --allow AlterConfigs:topic:dlq.managed", `exit 0`)
+		for _, step := range [][2]string{
+			{"app.jobs --add-config share.auto.offset.reset=earliest", `exit 0`},
+			{"other.jobs --add-config share.auto.offset.reset=earliest", `(?i)authoriz`},
+			{"app.jobs --add-config errors.deadletterqueue.topic.name=dlq.other", `(?is)topic_?authoriz.*exit 1`},
+			{"app.jobs --add-config errors.deadletterqueue.topic.name=dlq.app", `exit 0`},
+			{"app.jobs --add-config errors.deadletterqueue.topic.name=dlq.managed", `exit 0`},
+			{"app.jobs --delete-config errors.deadletterqueue.topic.name", `exit 0`},
+		} {
+			w.expect(t.Context(), "configs --command-config $DIR/app --alter --group "+step[0], step[1])
+		}
+
+		props, err := admin.ReadProperties(w.expand("$DIR/app"))
+		needs(t, err)
+		login, err := admin.Options(w.Addrs(), props)
+		needs(t, err)
+		client, err := kgo.NewClient(append(login, kgo.Dialer(w.DialContext))...)
+		needs(t, err)
+		defer client.Close()
+		for topic, want := range map[string]error{"dlq.app": nil, "dlq.other": kerr.TopicAuthorizationFailed} {
+			legacy := kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "app.jobs",
+				Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "errors.deadletterqueue.topic.name", Value: &topic}},
+			}}}
+			resp, err := legacy.RequestWith(t.Context(), client)
+			needs(t, err)
+			if got := kerr.ErrorForCode(resp.Resources[0].ErrorCode); !errors.Is(got, want) {
+				t.Errorf("AlterConfigs with %s: %v", topic, got)
+			}
+		}
+	})
 }

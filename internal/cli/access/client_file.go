@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,14 @@ import (
 const (
 	javaClient       = "java"
 	librdkafkaClient = "librdkafka"
+	connectClient    = "connect"
+	jsonClient       = "json"
 )
+
+var clientLibraries = []string{javaClient, librdkafkaClient, connectClient, jsonClient}
+
+// connectPrefixes are those of the clients that a Kafka Connect worker makes for its connectors. They inherit no login.
+var connectPrefixes = []string{"producer.", "consumer.", "admin."}
 
 // clientFile is where a user's password goes. It is opened before the user is created.
 type clientFile struct {
@@ -36,8 +44,8 @@ type clientFile struct {
 
 func openClientFile(s *command.Streams, cmd *cobra.Command, user string) (_ *clientFile, err error) {
 	c := &clientFile{library: command.Text(cmd, "client"), out: s.Out}
-	if c.library != javaClient && c.library != librdkafkaClient {
-		return nil, command.Usagef("--client %q: use %s or %s", c.library, javaClient, librdkafkaClient)
+	if !slices.Contains(clientLibraries, c.library) {
+		return nil, command.Usagef("--client %q: use one of %s", c.library, strings.Join(clientLibraries, ", "))
 	}
 	if command.Given(cmd, "from") {
 		if c.original, err = readOriginal(command.Text(cmd, "from"), user); err != nil {
@@ -72,20 +80,31 @@ func closeToOthers(out io.Writer) error {
 	return nil
 }
 
-func (c *clientFile) write(l *login) error {
-	var text string
+func (c *clientFile) text(l *login) (string, error) {
 	switch {
+	case c.original != nil && c.original.library == jsonClient:
+		return l.jsonWithTrust(c.original.settings)
 	case c.original != nil:
 		if err := c.writeAuthorities(l); err != nil {
-			return err
+			return "", err
 		}
-		text = c.original.withTrust(l)
+		return c.original.withTrust(l), nil
 	case c.library == librdkafkaClient:
-		text = l.forLibrdkafka()
-	default:
-		text = l.forJava()
+		return l.forLibrdkafka(), nil
+	case c.library == connectClient:
+		return l.forConnect(), nil
+	case c.library == jsonClient:
+		return l.forJSON()
 	}
-	_, err := io.WriteString(c.out, text)
+	return l.forJava(), nil
+}
+
+func (c *clientFile) write(l *login) error {
+	text, err := c.text(l)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(c.out, text)
 	if err == nil && c.file != nil {
 		err = c.file.Sync()
 	}
@@ -136,7 +155,11 @@ func (c *clientFile) discardIfInvalid() {
 }
 
 func (l *login) commonLines() string {
-	return fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=%s\nsasl.mechanism=%s\n", strings.Join(l.servers, ","), l.protocol, l.mechanism)
+	return "bootstrap.servers=" + strings.Join(l.servers, ",") + "\n" + l.protocolLines("")
+}
+
+func (l *login) protocolLines(prefix string) string {
+	return fmt.Sprintf("%ssecurity.protocol=%s\n%[1]ssasl.mechanism=%[3]s\n", prefix, l.protocol, l.mechanism)
 }
 
 const scramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
@@ -145,10 +168,20 @@ func (l *login) jaasConfig() string {
 	return fmt.Sprintf("%s required username=%q password=%q;", scramModule, l.user, l.password)
 }
 
-func (l *login) forJava() string {
-	text := l.commonLines() + "sasl.jaas.config=" + l.jaasConfig() + "\n"
+func (l *login) forJava() string { return l.commonLines() + l.javaLines("") }
+
+func (l *login) forConnect() string {
+	text := l.forJava()
+	for _, prefix := range connectPrefixes {
+		text += l.protocolLines(prefix) + l.javaLines(prefix)
+	}
+	return text
+}
+
+func (l *login) javaLines(prefix string) string {
+	text := prefix + "sasl.jaas.config=" + l.jaasConfig() + "\n"
 	if len(l.trust.pem) > 0 {
-		text += "ssl.truststore.type=PEM\nssl.truststore.certificates=" + certs.PropertyValue(l.trust.pem) + "\n"
+		text += prefix + "ssl.truststore.type=PEM\n" + prefix + "ssl.truststore.certificates=" + certs.PropertyValue(l.trust.pem) + "\n"
 	}
 	return text
 }

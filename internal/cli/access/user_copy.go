@@ -19,6 +19,8 @@ type original struct {
 	login
 	path, library string
 	text          []byte
+	settings      map[string]any // of a file in JSON
+	prefixes      []string       // of the logins in a file for Java, which has several if it is a Connect worker's
 }
 
 func readOriginal(path, user string) (*original, error) {
@@ -40,9 +42,12 @@ func (o *original) read() (err error) {
 		return err
 	}
 	props := librdkafkaSettings(o.text)
-	if props["sasl.username"] != "" {
+	switch text := bytes.TrimSpace(config.Editable(o.text)); {
+	case bytes.HasPrefix(text, []byte("{")):
+		props, err = o.readForJSON(text)
+	case props["sasl.username"] != "":
 		err = o.readForLibrdkafka(props)
-	} else {
+	default:
 		props, err = o.readForJava()
 	}
 	o.servers = items(props["bootstrap.servers"])
@@ -81,6 +86,12 @@ func (o *original) readForJava() (map[string]string, error) {
 	props, err := admin.ReadProperties(o.path)
 	if err != nil {
 		return nil, err
+	}
+	o.prefixes = []string{""}
+	for _, prefix := range connectPrefixes {
+		if props[prefix+"ssl.truststore.certificates"] != "" || props[prefix+"ssl.truststore.location"] != "" {
+			o.prefixes = append(o.prefixes, prefix)
+		}
 	}
 	options := scramOptions(props)
 	o.user = options["username"]
@@ -123,10 +134,12 @@ func (o *original) withTrust(l *login) string {
 	case o.library == librdkafkaClient:
 		text = config.SetProperty(text, "ssl.ca.location", l.trust.file)
 	default:
-		text = config.ReplaceProperty(text, "ssl.truststore.location", "")
-		text = config.ReplaceProperty(text, "ssl.truststore.password", "")
-		text = config.SetProperty(text, "ssl.truststore.type", "PEM")
-		text = config.SetProperty(text, "ssl.truststore.certificates", certs.PropertyValue(l.trust.pem))
+		for _, prefix := range o.prefixes {
+			text = config.ReplaceProperty(text, prefix+"ssl.truststore.location", "")
+			text = config.ReplaceProperty(text, prefix+"ssl.truststore.password", "")
+			text = config.SetProperty(text, prefix+"ssl.truststore.type", "PEM")
+			text = config.SetProperty(text, prefix+"ssl.truststore.certificates", certs.PropertyValue(l.trust.pem))
+		}
 	}
 	note := "# This login also works at " + strings.Join(l.servers, ",") + "\n"
 	return note + strings.Replace(string(text), note, "", 1)

@@ -34,7 +34,8 @@ func (t *acls) checkRights(ctx context.Context, user string, wanted *aclEntries)
 
 // checkDefaultPrefix keeps users such as shop and shop.eu from sharing topics by accident.
 func (t *acls) checkDefaultPrefix(ctx context.Context, user string) error {
-	if command.Given(t.cmd, "prefix") {
+	hasNoPrefix := command.Given(t.cmd, "from") && !isSet(t.cmd, "read-only")
+	if hasNoPrefix || command.Given(t.cmd, "prefix") {
 		return nil
 	}
 	others, err := configs.Users(ctx, t)

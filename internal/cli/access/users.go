@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -39,12 +40,17 @@ for what ottla configs and ottla acls do, and keep no state of their own.`,
 		Long: `Create a SCRAM user with a random password, and print its client file, which has the only copy of that password.
 
 The user may create, write and read the topics whose names begin with the prefix, and use such groups and transactional ids.
-It may not delete or reconfigure a topic. Grant anything else with ottla acls.
+It may configure those groups, but not delete or reconfigure a topic. --allow grants more, as ottla acls can later. In its
+NAME, a final * makes a prefix, and * alone stands for all names.
+
+The file of --client connect is Java's, with the login repeated for a Kafka Connect worker's producers, consumers and admin
+clients. That of --client json is for any other library. It has librdkafka's keys, and the CA in ssl.ca.pem.
 
 With --from, a second cluster, such as a standby, gets the login of an existing client file, and the new file trusts both
-clusters. The user may exist, and gets ACLs only if you give --prefix or --read-only.`,
+clusters. The user may exist, and gets ACLs only if you give --prefix, --read-only or --allow.`,
 		Example: `  ottla users add shop --file shop.properties
   ottla users add reports --prefix shop. --read-only --client librdkafka
+  ottla users add billing --allow Read:topic:shop.orders --allow 'Delete:topic:billing.*' --client json
   ottla users add shop --leaked --file shop-new.properties
   ottla users add shop --from shop.properties --prefix shop. --file both.properties --command-config standby/admin.properties`,
 		Args: oneName,
@@ -53,8 +59,9 @@ clusters. The user may exist, and gets ACLs only if you give --prefix or --read-
 	f := add.Flags()
 	f.String("prefix", "", "the `text` with which the user's topics, groups and transactional ids begin (default: NAME and a dot)")
 	f.Bool("read-only", false, "only let the user read those topics, in groups that begin with its own NAME and a dot")
-	f.String("client", javaClient, "the `library` to write the file for: java, which ottla's tools read too, or librdkafka")
-	command.CompleteWith(add, "client", javaClient, librdkafkaClient)
+	f.StringArray("allow", nil, "also grant `OPERATIONS:TYPE:NAME` on a topic, group or transactional-id, or OPERATIONS:cluster; may be repeated")
+	f.String("client", javaClient, "the `library` to write the file for: java, which ottla's tools read too, librdkafka, connect or json")
+	command.CompleteWith(add, "client", clientLibraries...)
 	f.String("file", "", "write the client file to this new `file`, which only you can read, instead of printing it")
 	f.String("listener", "", "the `name` of the listener to connect to, if several take SCRAM")
 	f.Bool("new-password", false, "give an existing user a new password, and leave its ACLs alone")
@@ -106,11 +113,20 @@ func replacingFlag(cmd *cobra.Command) string {
 	return ""
 }
 
-// grants returns the ACLs of a new user.
-func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
+// grants returns the ACLs of a new user, and the sentences that report them.
+func grants(cmd *cobra.Command, user string) (all *aclEntries, report string, err error) {
+	if all, err = prefixGrants(cmd, user); err != nil {
+		return nil, "", err
+	}
+	report = strings.TrimSpace(describeGrants(all) + " " + describeAllowed(cmd))
+	return all, report, addAllowed(cmd, user, all)
+}
+
+// prefixGrants returns the ACLs of --prefix and --read-only.
+func prefixGrants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	all := &aclEntries{}
 	if flag := replacingFlag(cmd); flag != "" {
-		return all, command.RefuseTogether(cmd, flag, "prefix", "read-only")
+		return all, command.RefuseTogether(cmd, flag, "prefix", "read-only", "allow")
 	}
 	if command.Given(cmd, "from") && !command.Given(cmd, "prefix") && !isSet(cmd, "read-only") {
 		return all, nil // the default prefix could be more than the user has in the first cluster
@@ -130,11 +146,11 @@ func grants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	allow(acl.ResourceTopic, prefix, acl.Read, acl.Describe, acl.DescribeConfigs)
 	if isReadOnly, _ := cmd.Flags().GetBool("read-only"); isReadOnly {
 		// Read on the writer's groups would let this user move their offsets.
-		allow(acl.ResourceGroup, user+".", acl.Read, acl.Describe, acl.DescribeConfigs)
+		allow(acl.ResourceGroup, user+".", acl.Read, acl.Describe, acl.DescribeConfigs, acl.AlterConfigs)
 		return all, nil
 	}
 	allow(acl.ResourceTopic, prefix, acl.Write, acl.Create)
-	allow(acl.ResourceGroup, prefix, acl.Read, acl.Describe, acl.DescribeConfigs)
+	allow(acl.ResourceGroup, prefix, acl.Read, acl.Describe, acl.DescribeConfigs, acl.AlterConfigs)
 	allow(acl.ResourceTransactionalID, prefix, acl.Write, acl.Describe)
 	return all, nil
 }
@@ -144,7 +160,7 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	if err := command.RefuseTogether(cmd, "from", "client", "new-password"); err != nil {
 		return err
 	}
-	wanted, err := grants(cmd, user)
+	wanted, rights, err := grants(cmd, user)
 	if err != nil {
 		return err
 	}
@@ -194,9 +210,9 @@ func addUser(ctx context.Context, s *command.Streams, cmd *cobra.Command, user s
 	}
 	t.awaitBrokers(ctx, l)
 	if out.original != nil {
-		reportCopied(s, l, out, wanted)
+		reportCopied(s, l, out, rights)
 	} else {
-		reportAdded(s, user, wanted)
+		reportAdded(s, user, rights)
 	}
 	if earlier > 0 {
 		fmt.Fprintf(s.Err, "It also has %s from before; see ottla acls --list --principal User:%s\n", plural.Count(earlier, "ACL"), user)
@@ -255,19 +271,16 @@ func (t *acls) awaitBrokers(ctx context.Context, l *login) {
 	})
 }
 
-func reportAdded(s *command.Streams, user string, granted *aclEntries) {
-	if len(granted.resources) == 0 {
+func reportAdded(s *command.Streams, user, rights string) {
+	if rights == "" {
 		fmt.Fprintf(s.Err, "User %s has a new password. Its open connections stay.\n", user)
 		return
 	}
-	fmt.Fprintf(s.Err, "Created user %s. %s\n", user, describeGrants(granted))
+	fmt.Fprintf(s.Err, "Created user %s. %s\n", user, rights)
 }
 
-func reportCopied(s *command.Streams, l *login, out *clientFile, granted *aclEntries) {
-	rights := "It got no ACL, because neither --prefix nor --read-only was given."
-	if len(granted.resources) > 0 {
-		rights = describeGrants(granted)
-	}
+func reportCopied(s *command.Streams, l *login, out *clientFile, rights string) {
+	rights = cmp.Or(rights, "It got no ACL, because none of --prefix, --read-only and --allow was given.")
 	fmt.Fprintf(s.Err, "User %s has the password of %s in this cluster too. %s\n", l.user, out.original.path, rights)
 	fmt.Fprintf(s.Err, "To use this cluster, change only this line of %s: bootstrap.servers=%s\n", out.name(), strings.Join(l.servers, ","))
 	if out.caFile != "" {
@@ -276,6 +289,9 @@ func reportCopied(s *command.Streams, l *login, out *clientFile, granted *aclEnt
 }
 
 func describeGrants(granted *aclEntries) string {
+	if len(granted.resources) == 0 {
+		return ""
+	}
 	topics, groups := granted.resources[0], granted.resources[1]
 	verbs := "read"
 	if slices.ContainsFunc(granted.of[topics], func(e aclEntry) bool { return e.operation == acl.Write }) {

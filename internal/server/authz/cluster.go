@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
@@ -86,6 +87,19 @@ func (c call) configResource(operation, resourceType int8, name string) *kerr.Er
 	return c.cluster(operation)
 }
 
+// deadLetterTopic authorizes a setting that makes the brokers write a group's letters to a topic. Without it, a user
+// that may configure its own group could put records into another user's topic. Kafka has no such check.
+func (c call) deadLetterTopic(resourceType int8, key string, value *string) *kerr.Error {
+	if resourceType != image.ResourceGroup || key != "errors.deadletterqueue.topic.name" || value == nil {
+		return nil
+	}
+	topic := config.Trim(*value)
+	if topic == "" || c.May(acl.AlterConfigs, acl.ResourceTopic, topic) {
+		return nil
+	}
+	return c.topic(acl.Write, topic)
+}
+
 // DescribeConfigs needs DescribeConfigs on each resource.
 var DescribeConfigs = filter(func(c call, req *protocol.DescribeConfigsRequest) func(*protocol.DescribeConfigsResponse) {
 	type resource = protocol.DescribeConfigsRequestDescribeConfigsResource
@@ -110,7 +124,11 @@ var AlterConfigs = filter(func(c call, req *protocol.AlterConfigsRequest) func(*
 		if r.ResourceType == image.ResourceBrokerLogger {
 			return kerr.InvalidRequest
 		}
-		return c.configResource(acl.AlterConfigs, r.ResourceType, r.ResourceName)
+		err := c.configResource(acl.AlterConfigs, r.ResourceType, r.ResourceName)
+		for i := 0; err == nil && i < len(r.Configs); i++ {
+			err = c.deadLetterTopic(r.ResourceType, r.Configs[i].Name, r.Configs[i].Value)
+		}
+		return err
 	}, func(r resource, code int16) result {
 		return result{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: code, ErrorMessage: message(code)}
 	})
@@ -131,7 +149,11 @@ func incrementalAlterConfigs(loggerOperation int8) *Check {
 			if r.ResourceType == image.ResourceBrokerLogger {
 				return c.cluster(loggerOperation)
 			}
-			return c.configResource(acl.AlterConfigs, r.ResourceType, r.ResourceName)
+			err := c.configResource(acl.AlterConfigs, r.ResourceType, r.ResourceName)
+			for i := 0; err == nil && i < len(r.Configs); i++ {
+				err = c.deadLetterTopic(r.ResourceType, r.Configs[i].Name, r.Configs[i].Value)
+			}
+			return err
 		}, func(r resource, code int16) result {
 			return result{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: code, ErrorMessage: message(code)}
 		})
