@@ -89,14 +89,14 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	define := func(ctx context.Context, r *run) error { return r.define(ctx, op) }
 	var cmd *cobra.Command
 	if op == protocol.MirrorCreate {
-		cmd = newSubcommand(s, "create --mirror NAME --source HOSTS --topics REGEX", "Check a source, and start copying it", define, "source", "topics")
+		cmd = newSubcommand(s, "create --mirror NAME (--source HOSTS | --source-config FILE) --topics REGEX", "Check a source, and start copying it", define, "topics")
 		cmd.Flags().Bool("failback", false, "take over the topics here from which the source's were promoted; "+
 			"they keep the common records, and set aside those that were never mirrored")
 	} else {
 		cmd = newSubcommand(s, "alter --mirror NAME", "Change a mirror's options; its existing topics stay", define)
 	}
 	f := cmd.Flags()
-	f.String("source", "", "brokers of the source, as `host:port[,host:port]`")
+	f.String("source", "", "brokers of the source, as `host:port[,host:port]`; for a new mirror, by default the bootstrap.servers of --source-config")
 	f.String("source-config", "", "a properties `file` with the client settings for the source; the brokers open the key and trust stores that it names")
 	f.String("topics", "", "copy the topics whose whole name matches this `regex` (RE2), also those created later")
 	f.String("exclude", "", "leave out the topics whose whole name matches this `regex`")
@@ -112,6 +112,11 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 }
 
 func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
+	if op == protocol.MirrorCreate {
+		if err := r.completeSource(); err != nil {
+			return err
+		}
+	}
 	spec, err := r.spec()
 	if err != nil {
 		return err

@@ -55,6 +55,21 @@ func readSourceConfig(file string, source []string, warnings io.Writer) (map[str
 	return properties, nil
 }
 
+// completeSource gives a new mirror without --source the address of the file that has its login.
+func (r *run) completeSource() error {
+	if command.Given(r.cmd, "source") {
+		return nil
+	}
+	properties, err := readForBrokers(command.Text(r.cmd, "source-config"))
+	if err != nil {
+		return err
+	}
+	if properties["bootstrap.servers"] == "" {
+		return command.Usage("--source is missing; give it, or a --source-config with bootstrap.servers")
+	}
+	return r.cmd.Flags().Set("source", properties["bootstrap.servers"])
+}
+
 // checkStoredSource fails if --source-config names another cluster than the source that the mirror has. The user has not
 // typed that address, and the brokers would go on sending the login there. Only the file's own addresses get it here.
 func (r *run) checkStoredSource(ctx context.Context) error {
