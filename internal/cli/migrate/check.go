@@ -51,6 +51,7 @@ It then reads only the node's file and metadata log.`,
 	admin.Flags(cmd)
 	cmd.Flags().String("config", "", "the node's configuration, a `file` of properties")
 	cmd.Flags().StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
+	cmd.Flags().Bool("node-certificate", false, "connect over TLS with the node's own key and trust stores, instead of --command-config")
 	cmd.Flags().Bool("to-kafka", false, "check the settings for the way back to Kafka")
 	cmd.Flags().Int32("memory-mib", 0, "the `MiB` of memory that Ottla will have (default: what this command has)")
 	return command.Declare(cmd, command.Checks)
@@ -68,6 +69,11 @@ type checker struct {
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
+	if !admin.IsFromVariable(cmd, "command-config") {
+		if err := command.RefuseTogether(cmd, "node-certificate", "command-config", "to-kafka"); err != nil {
+			return err
+		}
+	}
 	cfg, variables, err := serve.LoadConfig(cmd, args)
 	if command.IsUsage(err) {
 		return err
@@ -98,7 +104,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		c.checkStreaming()
 		c.checkDirectories()
 	}
-	if c.client, err = admin.Dial(ctx, s, cmd); err == nil {
+	if c.client, err = c.dial(ctx, s, cmd); err == nil {
 		defer c.client.Close()
 		if c.client.Props["default.api.timeout.ms"] == "" {
 			c.client.Timeout = requestTimeout
