@@ -33,6 +33,18 @@ func TestInitWithEditedHosts(t *testing.T) {
 	n.admin("ottla explain topic plain", `retention.ms=-1 \(for ever\)\n`)
 	n.admin("ottla topics --create --topic spread --replica-assignment 1:2:4; ottla explain topic spread", `\(7 days\).*the shortest, on broker 4`)
 	n.refused("ottla rebalance --execute", "cannot move the tiered topic tiered to broker 4")
+	n.admin(`echo kept | ottla console-producer --topic tiered --partition 0
+		echo '{"partitions": [{"topic": "tiered", "partition": 0, "replicas": [4]}]}' >plan.json`)
+	const reassign = "ottla reassign-partitions --reassignment-json-file plan.json "
+	n.refused(reassign+"--execute --throttle 1000", "cannot move the tiered topic tiered to broker 4")
+	n.admin("ottla reassign-partitions --list; ! ottla configs --describe --topic tiered | grep throttled", "No partition reassignments")
+
+	// A user that may not read the settings starts the move, as another tool would.
+	n.admin("ottla users add mover --file mover.properties --allow Alter:cluster --allow Describe:topic:tiered")
+	n.admin(reassign + "--execute --command-config mover.properties")
+	n.refused(reassign+"--verify --wait", "cannot move the tiered topic tiered to broker 4.*--cancel")
+	n.admin(reassign + "--cancel")
+	n.admin("ottla health --wait 80s; ottla compare-replicas --topic tiered; ottla console-consumer --topic tiered --from-beginning --exit-at-end", "4 equal", "(?m)^kept$")
 	n.admin("ottla topics --delete --topic spread")
 
 	// The printed lines let a new machine in, although no other broker runs with its old file.
@@ -44,4 +56,5 @@ func TestInitWithEditedHosts(t *testing.T) {
 	n.admin(n.install("kafka-4")+"; ottla health --wait 80s", "4 of 4 brokers")
 	n.admin("! ottla health | grep differ")
 	n.admin("ottla rebalance --execute", "Done: changed")
+	n.admin(reassign+"--execute --wait", "tiered-0 is completed")
 }

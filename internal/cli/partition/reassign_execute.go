@@ -41,6 +41,9 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
+	if err := t.checkPlanTiering(ctx, p, before); err != nil {
+		return err
+	}
 	dirs := t.dirsOf(ctx, before)
 	fmt.Fprintf(t.Out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n",
 		before.json(dirs))

@@ -41,6 +41,7 @@ func (t *reassignment) wait(ctx context.Context, p *plan) (reached bool, err err
 	}
 	bar, total, lastMoving := progress.New(t.Err), int64(0), time.Now()
 	defer bar.Clear()
+	checkTiering := true // once, since --execute has refused such a move unless another tool began it
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, maxPollInterval) {
 		s, err := t.pollPlan(ctx, p)
 		switch idle := time.Since(lastMoving); {
@@ -48,6 +49,12 @@ func (t *reassignment) wait(ctx context.Context, p *plan) (reached bool, err err
 		case err != nil || s.reached:
 			return s.reached, err
 		case len(s.moving) > 0:
+			if checkTiering {
+				if err := t.checkRunningTiering(ctx, s); err != nil {
+					return false, err
+				}
+				checkTiering = false
+			}
 			if bar != nil {
 				left := t.bytesLeft(ctx, p, s)
 				total = max(total, left)

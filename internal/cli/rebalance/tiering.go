@@ -2,16 +2,11 @@ package rebalance
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/balance"
-)
-
-const (
-	tieredTopicKey  = "remote.storage.enable"
-	tieredBrokerKey = "remote.log.storage.system.enable"
+	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
 // checkTiering fails if a move gives a tiered topic to a broker without tiering. That broker could never copy the replica.
@@ -31,24 +26,23 @@ func (r *run) findUntieredTarget(ctx context.Context, moves []balance.Move) erro
 		}
 	}
 	topics := slices.Sorted(maps.Keys(targets))
-	settings, err := r.topicSettings(ctx, topics, tieredTopicKey)
+	settings, err := r.topicSettings(ctx, topics, admin.TieredTopicKey)
 	if err != nil {
 		return err
 	}
 	for _, id := range r.liveBrokers() {
 		at := slices.IndexFunc(topics, func(topic string) bool {
-			return settings[topic][tieredTopicKey].value == "true" && slices.Contains(targets[topic], id)
+			return settings[topic][admin.TieredTopicKey].value == "true" && slices.Contains(targets[topic], id)
 		})
 		if at < 0 {
 			continue
 		}
-		own, err := r.brokerSettings(ctx, id, tieredBrokerKey)
+		own, err := r.brokerSettings(ctx, id, admin.TieredBrokerKey)
 		if err != nil {
 			return err
 		}
-		if own[tieredBrokerKey].value == "false" {
-			return fmt.Errorf("cannot move the tiered topic %s to broker %d, which has %s=false; "+
-				"give its file the other brokers' settings for tiered storage, and restart it", printable(topics[at]), id, tieredBrokerKey)
+		if own[admin.TieredBrokerKey].value == "false" {
+			return admin.UntieredTargetError(printable(topics[at]), id)
 		}
 	}
 	return nil
