@@ -2,7 +2,9 @@ package setup
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,6 +31,8 @@ const (
 	caKeyFile  = "ca.key"
 	caFile     = "ca.pem"
 	adminFile  = "admin.properties"
+	// newKeyFile has the key and the certificate of a new CA, until that signs.
+	newKeyFile = "new-ca.key"
 
 	keyStoreFile = "node.pem"
 	settingsFile = "server.properties"
@@ -55,22 +59,33 @@ type directory struct {
 	layout
 	path      string
 	isNew     bool
-	authority *certs.Authority
-	notAfter  time.Time // of the certificates that this run issues
+	authority *certs.Authority    // of caKeyFile
+	successor *certs.Authority    // of newKeyFile, or nil
+	known     []*x509.Certificate // of caFile and newKeyFile
+	notAfter  time.Time           // of the certificates that this run issues
 
 	hasOneController bool // also after the user's edits
 
 	added, issued []*host
 	plan          plan
+
+	step                string // of --new-ca
+	isRepeated          bool
+	outdated, unchecked []string // the nodes that trust an old CA, and the skipped ones
+	clientFiles         []string // those that this run changes
+	warnings            []string
 }
 
-// writeDirectory creates a cluster's directory, adds hosts to it, or renews its certificates.
-func writeDirectory(path string, r *request, now time.Time) (*directory, error) {
+// writeDirectory creates a cluster's directory, adds hosts to it, renews its certificates, or changes its CA.
+func writeDirectory(ctx context.Context, path string, r *request, now time.Time) (*directory, error) {
 	d := &directory{path: path, isNew: !exists(filepath.Join(path, layoutFile))}
 	if d.isNew { // so that a refused command line leaves no directory behind
 		if r.adds {
 			return nil, fmt.Errorf("--add: %s has no %s, so there is no cluster to add to; run this command in the cluster's directory, "+
 				"or name that with --dir. To create a cluster, leave out --add", path, layoutFile)
+		}
+		if r.ca.step != "" {
+			return nil, fmt.Errorf("--new-ca: %s has no %s; run this command in the cluster's directory, or name that with --dir", path, layoutFile)
 		}
 		_, err := new(layout).extend(r)
 		if err != nil {
@@ -86,7 +101,7 @@ func writeDirectory(path string, r *request, now time.Time) (*directory, error) 
 	}
 	defer lock.Close()
 	d.isNew = !exists(d.file(layoutFile))
-	if err := d.prepare(r, now); err != nil {
+	if err := d.prepare(ctx, r, now); err != nil {
 		return nil, err
 	}
 	return d, d.plan.apply()
@@ -110,18 +125,14 @@ func (d *directory) create() error {
 }
 
 // prepare makes the plan. The CA and the layout come first, so that another run can complete an interrupted one.
-func (d *directory) prepare(r *request, now time.Time) (err error) {
+func (d *directory) prepare(ctx context.Context, r *request, now time.Time) (err error) {
 	if d.isNew {
 		err = d.generate(now)
 	} else {
-		err = d.load(now)
+		err = d.load(ctx, r, now)
 	}
 	if err != nil {
 		return err
-	}
-	d.notAfter = now.AddDate(1, 0, 0)
-	if d.notAfter.After(d.authority.NotAfter()) {
-		d.notAfter = d.authority.NotAfter()
 	}
 	if err := d.checkIntent(r); err != nil {
 		return err
@@ -141,29 +152,61 @@ func (d *directory) prepare(r *request, now time.Time) (err error) {
 		return err
 	}
 	d.plan.write(d.file(layoutFile), append(text, '\n'), 0o644)
+	if err := d.planSigner(); err != nil {
+		return err
+	}
 	d.plan.writeIfMissing(d.file(".gitignore"), []byte(ignoredByGit), 0o644)
 	if d.isSingle() && len(d.Hosts) > 1 {
 		const why = "While this file exists, install.sh does not let this host found the cluster without asking other controllers.\n"
 		d.plan.writeIfMissing(d.file(d.Hosts[0].Name, grownFile), []byte(why), 0o644)
 	}
-	renewsAll := len(d.added) == 0
-	for _, h := range d.Hosts {
-		if renewsAll || slices.Contains(d.added, h) || len(r.names[h.Name]) > 0 {
-			d.issued = append(d.issued, h)
-		}
+	return d.planFiles(r, model, now)
+}
+
+// planFiles ends with ca.pem, which so keeps a dropped CA until no key of that CA is left to recognize.
+func (d *directory) planFiles(r *request, m *model, now time.Time) error {
+	if now.After(d.authority.NotAfter()) && d.step != stepTrust {
+		return fmt.Errorf("the CA in %s expired on %s, so it can sign nothing; replace it with ottla init --new-ca, as %s shows",
+			d.file(caFile), d.authority.NotAfter().Format(time.DateOnly), newCAPage)
 	}
-	for _, h := range d.issued {
-		if err := d.planHost(h, model); err != nil {
+	d.notAfter = now.AddDate(1, 0, 0)
+	if d.notAfter.After(d.authority.NotAfter()) {
+		d.notAfter = d.authority.NotAfter()
+	}
+	renewsAll := len(d.added) == 0 && d.step == ""
+	for _, h := range d.Hosts {
+		isDue := renewsAll || slices.Contains(d.added, h) || len(r.names[h.Name]) > 0
+		if isDue || (!d.CAs.isEmpty() && !d.hasCurrentKey(h)) {
+			d.issued = append(d.issued, h)
+			if err := d.planHost(h, m); err != nil {
+				return err
+			}
+		}
+		if err := d.planTrustStore(d.file(h.Name, caFile)); err != nil {
+			return err
+		}
+		d.planInstaller(h)
+	}
+	if renewsAll || !d.CAs.isEmpty() || !exists(d.file(adminFile)) {
+		if err := d.planAdmin(renewsAll); err != nil {
 			return err
 		}
 	}
-	for _, h := range d.Hosts {
-		d.planInstaller(h)
+	if d.step != "" {
+		if err := d.planClientFiles(r.ca.clientPaths); err != nil {
+			return err
+		}
 	}
-	if renewsAll || !exists(d.file(adminFile)) {
-		return d.planAdmin()
+	if d.isNew {
+		return nil
 	}
-	return nil
+	return d.planTrustStore(d.file(caFile))
+}
+
+// hasCurrentKey reports whether the CA that signs now has issued a host's key.
+func (d *directory) hasCurrentKey(h *host) bool {
+	certificate, _ := readKeyStore(d.file(h.Name, keyStoreFile), d.authority.PEM) // planHost reports the error
+	return certificate != nil
 }
 
 // checkIntent keeps the hosts of a second cluster from joining the one whose directory happens to be here.
@@ -183,7 +226,7 @@ func (d *directory) checkIntent(r *request) error {
 
 func (d *directory) generate(now time.Time) (err error) {
 	d.ClusterID = uuid.Draw(func(b []byte) { _, _ = rand.Read(b) }).String() // it never fails
-	if d.authority, err = certs.NewNamedAuthority("Ottla CA "+d.ClusterID, now.AddDate(authorityYears, 0, 0)); err != nil {
+	if d.authority, err = certs.NewNamedAuthority(authorityName(d.ClusterID), now.AddDate(authorityYears, 0, 0)); err != nil {
 		return err
 	}
 	key, err := d.authority.KeyPEM()
@@ -192,25 +235,14 @@ func (d *directory) generate(now time.Time) (err error) {
 	return err
 }
 
-func (d *directory) load(now time.Time) error {
+func (d *directory) load(ctx context.Context, r *request, now time.Time) error {
 	if err := d.loadLayout(); err != nil {
 		return fmt.Errorf("read %s: %w; correct it, or restore it from a copy. Nothing was changed", d.file(layoutFile), err)
 	}
-	key, keyErr := os.ReadFile(d.file(caKeyFile))
-	trusted, err := os.ReadFile(d.file(caFile))
-	if err = errors.Join(keyErr, err); err == nil {
-		d.authority, err = certs.LoadAuthority(trusted, key)
+	if err := d.loadAuthorities(); err != nil || r.ca.step == "" {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("read the CA in %s and %s: %w; restore them from a copy, because the nodes trust no other CA. Nothing was changed",
-			d.file(caKeyFile), caFile, err)
-	}
-	if now.After(d.authority.NotAfter()) {
-		return fmt.Errorf("the CA in %s expired on %s, so it can sign nothing; give the nodes certificates of another CA",
-			d.file(caFile), d.authority.NotAfter().Format(time.DateOnly))
-	}
-	d.plan.closeToOthers(d.file(caKeyFile))
-	return nil
+	return d.takeStep(ctx, r.ca, now)
 }
 
 // loadLayout checks the names, because they become paths and words of a script.
@@ -238,13 +270,16 @@ func (d *directory) loadLayout() error {
 			return fmt.Errorf("%q is no host name", h.Name)
 		}
 	}
-	return nil
+	if len(d.CAs.Subjects) != len(d.CAs.Fingerprints) {
+		return errDamagedHistory
+	}
+	return d.CAs.check()
 }
 
 func (d *directory) planHost(h *host, m *model) error {
 	path := d.file(h.Name, keyStoreFile)
 	names := append([]string{h.Name}, h.OtherNames...)
-	old, err := readKeyStore(path, d.authority.PEM)
+	old, err := readKeyStore(path, d.ownPEM())
 	if err != nil {
 		return err
 	}
@@ -260,7 +295,6 @@ func (d *directory) planHost(h *host, m *model) error {
 		return err
 	}
 	d.plan.write(path, keyStore, 0o600)
-	d.plan.writeIfMissing(d.file(h.Name, caFile), d.authority.PEM, 0o644)
 	d.plan.writeIfMissing(d.file(h.Name, settingsFile), settings, 0o600) // it may come to hold passwords
 	return nil
 }
@@ -286,28 +320,36 @@ const (
 	adminChain = "ssl.keystore.certificate.chain"
 )
 
-// planAdmin replaces only the key and the certificate in an existing file.
-func (d *directory) planAdmin() error {
+// planAdmin replaces only the key, the certificate and the cluster's CAs in an existing file.
+func (d *directory) planAdmin(renews bool) error {
 	path := d.file(adminFile)
-	text, err := os.ReadFile(path)
+	before, err := os.ReadFile(path)
+	text := before
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		text = config.SetProperty(d.render(adminFile, d.Hosts[0]), "ssl.truststore.certificates", certs.PropertyValue(d.authority.PEM))
+		text = config.SetProperty(d.render(adminFile, d.Hosts[0]), inlineTrust, certs.PropertyValue(d.withCurrentTrust(nil)))
+		renews = true
 	case err != nil:
 		return unreadableKey(path, err)
 	default:
-		old := property(text, adminKey) + "\n" + property(text, adminChain)
-		if _, err := certs.IssuedBy([]byte(old), d.authority.PEM); err != nil {
+		old, err := certs.IssuedBy([]byte(property(text, adminKey)+"\n"+property(text, adminChain)), d.ownPEM())
+		if err != nil {
 			return unreadableKey(path, err)
 		}
+		renews = renews || old.CheckSignatureFrom(certificateOf(d.authority)) != nil
+		text, _ = d.withClientTrust(text)
 	}
-	keyStore, err := d.authority.Issue(adminName, d.notAfter)
-	if err != nil {
-		return err
+	if renews {
+		keyStore, err := d.authority.Issue(adminName, d.notAfter)
+		if err != nil {
+			return err
+		}
+		key, chain := splitKeyStore(keyStore)
+		text = config.SetProperty(text, adminChain, certs.PropertyValue(chain))
+		text = config.SetProperty(text, adminKey, certs.PropertyValue(key))
 	}
-	chain := certs.EncodeCertificates(certs.ParseCertificates(keyStore)...)
-	text = config.SetProperty(text, adminChain, certs.PropertyValue(chain))
-	text = config.SetProperty(text, adminKey, certs.PropertyValue(bytes.TrimSuffix(keyStore, chain)))
-	d.plan.write(path, text, 0o600)
+	if !bytes.Equal(text, before) {
+		d.plan.write(path, text, 0o600)
+	}
 	return nil
 }

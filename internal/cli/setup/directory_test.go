@@ -255,12 +255,12 @@ func TestASecondRunChangesNothingIfItFails(t *testing.T) {
 
 func TestNoCertificateOutlivesItsCA(t *testing.T) {
 	dir := newCluster(t, "a")
-	d, err := writeDirectory(dir, &request{}, time.Now().AddDate(9, 6, 0))
+	d, err := writeDirectory(t.Context(), dir, &request{}, time.Now().AddDate(9, 6, 0))
 	check(t, err)
 	if !d.notAfter.Equal(d.authority.NotAfter()) {
 		t.Errorf("the certificates last until %v", d.notAfter)
 	}
-	_, err = writeDirectory(dir, &request{}, time.Now().AddDate(11, 0, 0))
+	_, err = writeDirectory(t.Context(), dir, &request{}, time.Now().AddDate(11, 0, 0))
 	wantError(t, err, "expired")
 }
 

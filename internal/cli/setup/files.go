@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
@@ -32,6 +34,24 @@ func (p *plan) writeIfMissing(path string, data []byte, mode fs.FileMode) {
 	}
 }
 
+// rewrite replaces the text of a file that exists. It keeps the file's owner and mode, and a link to it.
+func (p *plan) rewrite(path string, before, after []byte) {
+	if bytes.Equal(before, after) {
+		return
+	}
+	p.add(func() error {
+		target, err := filepath.EvalSymlinks(path)
+		if err != nil {
+			return err
+		}
+		info, err := os.Stat(target)
+		if err != nil {
+			return err
+		}
+		return writeFile(target, after, info.Mode().Perm(), ownerOf(info))
+	})
+}
+
 // closeToOthers repairs the mode of a key that a copy or a checkout has opened.
 func (p *plan) closeToOthers(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o077 != 0 {
@@ -52,6 +72,14 @@ func (p plan) apply() error {
 type owner struct{ uid, gid int }
 
 var caller = owner{-1, -1}
+
+func ownerOf(info fs.FileInfo) owner {
+	uid, gid := real.Owner(info)
+	if os.Geteuid() != 0 { // only root can give a file away
+		uid = caller.uid
+	}
+	return owner{uid, gid}
+}
 
 // writeFile replaces a file atomically. The file has its owner and its mode before it has its name, so a running
 // node can read it at once, and nobody else ever can.
@@ -99,6 +127,12 @@ func readKeyStore(path string, trusted []byte) (*x509.Certificate, error) {
 		return nil, unreadableKey(path, err)
 	}
 	return certificate, nil
+}
+
+// splitKeyStore returns the two values that a properties file has in place of a key store from Issue.
+func splitKeyStore(keyStore []byte) (key, chain []byte) {
+	chain = certs.EncodeCertificates(certs.ParseCertificates(keyStore)...)
+	return bytes.TrimSuffix(keyStore, chain), chain
 }
 
 func unreadableKey(path string, cause error) error {

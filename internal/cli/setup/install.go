@@ -24,7 +24,6 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
-	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
 const (
@@ -41,6 +40,10 @@ type receipt struct {
 	Settings string `json:"settings"`
 	// Mounts has the mount point under which each data directory was.
 	Mounts map[string]string `json:"mounts"`
+	// Authorities has the fingerprints of the certificates in ca.pem as it came from that directory.
+	Authorities []string `json:"authorities"`
+	// CASteps counts the steps of ottla init --new-ca up to the installed one.
+	CASteps int `json:"caSteps"`
 }
 
 // installation is one run of install-files.
@@ -49,6 +52,7 @@ type installation struct {
 	host, clusterID      string
 	isNewDisk, behindNAT bool
 	mayDiffer            bool
+	cas                  caHistory
 
 	owner   owner // of the key and the data
 	fsys    env.FS
@@ -68,6 +72,9 @@ func NewInstallFiles(s *command.Streams) *cobra.Command {
 			if err := command.Require(cmd, "from", "to", "host", "cluster-id"); err != nil {
 				return err
 			}
+			if err := in.cas.check(); err != nil {
+				return fmt.Errorf("%s: %w; run ottla init in the cluster's directory, and copy this one again", installFile, err)
+			}
 			if in.owner, err = lookUpOwner(userName); err != nil {
 				return err
 			}
@@ -84,6 +91,8 @@ func NewInstallFiles(s *command.Streams) *cobra.Command {
 	f.BoolVar(&in.isNewDisk, "new-disk", false, "the host's data is gone for good")
 	f.BoolVar(&in.behindNAT, "behind-nat", false, "this machine is that host, although it has no address of that name")
 	f.BoolVar(&in.mayDiffer, "different-settings", false, "the broker is meant to differ from the running ones")
+	f.StringVar(&in.cas.Step, "new-ca", "", "the last `step` of ottla init --new-ca")
+	f.StringSliceVar(&in.cas.Fingerprints, "cas", nil, "the `fingerprints` of all CAs that the cluster has had, oldest first")
 	return command.Declare(cmd, command.Changes)
 }
 
@@ -157,47 +166,6 @@ func (in *installation) readReceipt() error {
 	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w; move that file away, and run this command again", in.installed(receiptFile), err)
-	}
-	return nil
-}
-
-// planCertificates keeps an installed trust store, to which the user may have added authorities, and a newer key store.
-func (in *installation) planCertificates() error {
-	trusted, caErr := os.ReadFile(filepath.Join(in.from, caFile))
-	keyStore, err := os.ReadFile(filepath.Join(in.from, keyStoreFile))
-	if err = errors.Join(caErr, err); err != nil {
-		return err
-	}
-	next, err := certs.IssuedBy(keyStore, trusted)
-	if err != nil {
-		return fmt.Errorf("%s is unusable: %w; copy the host's directory again", filepath.Join(in.from, keyStoreFile), err)
-	}
-	current, err := readKeyStore(in.installed(keyStoreFile), trusted)
-	if err != nil {
-		return err
-	}
-	if current != nil && current.VerifyHostname(in.host) != nil {
-		return fmt.Errorf("these files are for %s, but this machine has the key of %s in %s; run them on %[1]s. Nothing was changed", in.host, namesOf(current), in.to)
-	}
-	if exists(in.installed(caFile)) {
-		old, err := os.ReadFile(in.installed(caFile))
-		if err == nil {
-			_, err = certs.IssuedBy(keyStore, old)
-		}
-		if err != nil {
-			return fmt.Errorf("%s lacks this cluster's CA, and is not replaced. Nothing was changed; if you no longer need that file, move it away", in.installed(caFile))
-		}
-	} else {
-		in.install(caFile, trusted, 0o644, caller)
-	}
-	switch {
-	case current != nil && current.NotAfter.After(next.NotAfter):
-		in.report("Kept the installed certificate, which is newer than this one and lasts until %s.", current.NotAfter.Format(time.DateOnly))
-	case time.Now().After(next.NotAfter):
-		return fmt.Errorf("the certificate of %s expired on %s; renew it with ottla init in the cluster's directory, and copy it again", in.host, next.NotAfter.Format(time.DateOnly))
-	case current == nil || !current.Equal(next):
-		in.install(keyStoreFile, keyStore, 0o600, in.owner)
-		in.report("Installed the certificate of %s, which lasts until %s.", in.host, next.NotAfter.Format(time.DateOnly))
 	}
 	return nil
 }

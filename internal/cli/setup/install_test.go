@@ -80,7 +80,7 @@ func TestAnOldCopyLeavesTheNewerCertificate(t *testing.T) {
 	m := newMachine(t, loopbackHosts)
 	m.install()
 	old := read(t, m.source(keyStoreFile))
-	_, err := writeDirectory(m.cluster, &request{}, time.Now().Add(time.Hour))
+	_, err := writeDirectory(t.Context(), m.cluster, &request{}, time.Now().Add(time.Hour))
 	check(t, err)
 	renewed := read(t, m.source(keyStoreFile))
 	m.install()

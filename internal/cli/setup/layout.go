@@ -27,9 +27,10 @@ const (
 
 // layout is what a directory remembers of its cluster, in layoutFile.
 type layout struct {
-	ClusterID    string  `json:"clusterId"`
-	LastBrokerID int32   `json:"lastBrokerId"` // a removed host's id is not given out again
-	Hosts        []*host `json:"hosts"`
+	ClusterID    string    `json:"clusterId"`
+	LastBrokerID int32     `json:"lastBrokerId"` // a removed host's id is not given out again
+	Hosts        []*host   `json:"hosts"`
+	CAs          caHistory `json:"cas,omitzero"`
 }
 
 // host is one node. Its rack and its data directory count only for writing a missing server.properties.
@@ -50,6 +51,7 @@ type request struct {
 	names              map[string][]string
 	dataDir            string
 	adds               bool // --add
+	ca                 caRequest
 }
 
 var (
@@ -63,6 +65,10 @@ var (
 
 func readRequest(cmd *cobra.Command, args []string) (*request, error) {
 	r := &request{racks: map[string]string{}, names: map[string][]string{}}
+	var err error
+	if r.ca, err = readCARequest(cmd, args); err != nil {
+		return nil, err
+	}
 	r.adds, _ = cmd.Flags().GetBool("add")
 	controllers, _ := cmd.Flags().GetStringSlice("controllers")
 	if command.Given(cmd, "controllers") && len(controllers) == 0 {
@@ -95,7 +101,7 @@ func hostName(text string) (string, error) {
 		return ip.Unmap().String(), nil
 	}
 	name := strings.ToLower(text)
-	isOwnFile := slices.Contains([]string{layoutFile, caFile, caKeyFile, adminFile}, name)
+	isOwnFile := slices.Contains([]string{layoutFile, caFile, caKeyFile, newKeyFile, adminFile}, name)
 	if !dnsName.MatchString(name) || numeric.MatchString(name) || len(name) > 253 || isOwnFile {
 		return "", command.Usagef("%q is no host name or IP address; write each host on its own, without a user or a port, as in kafka-1 kafka-2 kafka-3", text)
 	}

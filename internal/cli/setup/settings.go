@@ -30,12 +30,13 @@ type values struct {
 	IsSingle                     bool
 	Roles, Listeners, Advertised string
 	Controllers, Brokers         string
+	CAs                          caHistory
 }
 
 // render fills in a template. The templates are constant and tested, so an error is a bug.
 func (l *layout) render(name string, h *host) []byte {
 	v := values{
-		host: *h, ClusterID: l.ClusterID, IsSingle: l.isSingle(),
+		host: *h, ClusterID: l.ClusterID, IsSingle: l.isSingle(), CAs: l.CAs,
 		Controllers: strings.Join(l.controllers(), ","),
 		Brokers:     strings.Join(l.addresses(brokerPort, func(h *host) bool { return h.IsBroker }), ","),
 	}

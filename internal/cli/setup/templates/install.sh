@@ -56,6 +56,9 @@ cd /
 # This step changes nothing if the files are for another host or cluster, or if a disk is not mounted.
 # shellcheck disable=SC2086 # $confirmed is a list of flags
 ottla install-files --from "$source" --to "$dir" --owner "$owner" --units "$units" --host {{.Name}} --cluster-id={{.ClusterID}} $confirmed
+{{- with .CAs.Step}} \
+	--new-ca {{.}}{{range $.CAs.Fingerprints}} --cas {{.}}{{end}}
+{{- end}}
 dir=$(cd "$dir" && pwd -P) # is_running needs one spelling
 
 format() { $as_node ottla storage format --config "$dir/server.properties" --cluster-id={{.ClusterID}} "$@"; }
