@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs and starts node {{.ID}} of cluster {{.ClusterID}}. Run it on {{.Name}}, and again after a renewal
-# of the certificates, an edit of server.properties, or a replaced disk. It never restarts a node that runs.
+# of the certificates, a step of --new-ca, an edit of server.properties, or a replaced disk. It never restarts a node that runs.
 # Each ottla init rewrites this script.
 set -eu
 umask 027
@@ -18,6 +18,11 @@ usage='Usage: sudo sh install.sh [flags]
 fail() {
 	echo "install.sh: $1" >&2
 	exit 1
+}
+
+append() {
+	[ -z "$(tail -c 1 "$2")" ] || echo >>"$2" # the last line lacks its end
+	echo "$1" >>"$2"
 }
 
 dir='' starts=true confirmed=''
@@ -44,11 +49,21 @@ if [ -n "$dir" ]; then
 else
 	[ "$(id -u)" = 0 ] || fail "run it with sudo, or give --dir DIR to keep everything in a directory of your own"
 	dir=/etc/ottla owner=ottla log=/var/log/ottla.log pid_file=/run/ottla.pid
-	getent group ottla >/dev/null || groupadd --system ottla
-	getent passwd ottla >/dev/null ||
-		useradd --system --no-log-init --gid ottla --no-create-home --home-dir /var/lib/ottla --shell /usr/sbin/nologin ottla
+	if command -v useradd >/dev/null; then
+		getent group ottla >/dev/null || groupadd --system ottla
+		getent passwd ottla >/dev/null ||
+			useradd --system --no-log-init --gid ottla --no-create-home --home-dir /var/lib/ottla --shell /usr/sbin/nologin ottla
+	elif ! id ottla >/dev/null 2>&1; then # BusyBox, of which some builds lack even adduser
+		free=999
+		while cut -d: -f3 /etc/passwd /etc/group | grep -qx $free; do free=$((free - 1)); done
+		grep -q '^ottla:' /etc/group || append "ottla:x:$free:" /etc/group
+		append "ottla:*:$free:$(grep '^ottla:' /etc/group | cut -d: -f3)::/var/lib/ottla:/sbin/nologin" /etc/passwd
+	fi
 	as_node='setpriv --reuid ottla --regid ottla --init-groups'
-	$as_node env "$(command -v ottla)" version >/dev/null || fail "the user ottla cannot run $(command -v ottla); move it to /usr/local/bin"
+	$as_node true 2>/dev/null || as_node='su -s /usr/bin/env -- ottla' # BusyBox's setpriv cannot change the user
+	# A moved file would keep the SELinux label of a home directory, with which systemd may not run it.
+	$as_node env "$(command -v ottla)" version >/dev/null ||
+		fail "the user ottla cannot run $(command -v ottla); copy it, as with: sudo install -m 755 $(command -v ottla) /usr/local/bin"
 	if systemctl daemon-reload 2>/dev/null; then units=/etc/systemd/system; fi
 fi
 cd /
@@ -85,8 +100,8 @@ elif [ -n "$units" ]; then
 	systemctl daemon-reload
 	systemctl --quiet enable --now ottla
 elif ! is_running; then
-	# shellcheck disable=SC2046,SC2086 # macOS has no setsid, and $as_node is a command with its flags
-	nohup $(command -v setsid) $as_node ottla server "$dir/server.properties" </dev/null >>"$log" 2>&1 &
+	# shellcheck disable=SC2046,SC2086 # macOS has no setsid, BusyBox may have no nohup, and $as_node is a command with its flags
+	$(command -v nohup) $(command -v setsid) $as_node ottla server "$dir/server.properties" </dev/null >>"$log" 2>&1 &
 	echo $! >"$pid_file"
 fi
 
