@@ -44,6 +44,12 @@ func (m *machine) take(steps ...string) {
 	}
 }
 
+// installAsEarlierRelease leaves a receipt that lists no authorities, as that of release 0.14.
+func (m *machine) installAsEarlierRelease() {
+	m.install()
+	write(m.t, m.file(receiptFile), strings.Replace(read(m.t, m.file(receiptFile)), `"authorities"`, `"ignored"`, 1))
+}
+
 // caFlags are those that the host's install.sh passes on.
 func (m *machine) caFlags() []string {
 	_, rest, _ := strings.Cut(read(m.t, m.source(installFile)), "$confirmed \\\n")
@@ -88,8 +94,7 @@ func (m *machine) adminKey() string {
 
 func TestTheStepsChangeTheCAAndKeepTheUsers(t *testing.T) {
 	m := newStoppedMachine(t)
-	m.install()
-	write(t, m.file(receiptFile), strings.Replace(read(t, m.file(receiptFile)), `"authorities"`, `"unknownTo0.14"`, 1))
+	m.installAsEarlierRelease()
 	onHost, onHostPEM := otherCA(t)
 	inMaster, inMasterPEM := otherCA(t)
 	const unreadable = "# the partner\n-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
@@ -141,7 +146,7 @@ func TestOtherAuthoritiesAreEditedOnEitherSide(t *testing.T) {
 
 func TestASkippedHostCatchesUpInOneInstallation(t *testing.T) {
 	m := newStoppedMachine(t)
-	m.install()
+	m.installAsEarlierRelease()
 	m.take(stepTrust, stepSign, stepDrop, stepTrust, stepSign, stepDrop)
 	m.install(m.caFlags()...)
 	wantTrust(t, m.file(caFile), m.signer())
