@@ -2,6 +2,7 @@ package manual
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -57,4 +58,46 @@ func TestInitWithEditedHosts(t *testing.T) {
 	n.admin("! ottla health | grep differ")
 	n.admin("ottla rebalance --execute", "Done: changed")
 	n.admin(reassign+"--execute --wait", "tiered-0 is completed")
+}
+
+// TestInitWithUnequalHosts has what the comparison of a new broker's settings must let pass: a first day from the last host to
+// the first, other disks and racks, a setting that is being rolled out, and brokers that run without a quorum.
+func TestInitWithUnequalHosts(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t, 5)
+	const uncompared = "not compared"
+	installCompared := func(host string) {
+		t.Helper()
+		if out := n.admin(n.install(host)); strings.Contains(out, uncompared) {
+			t.Fatalf("no broker has told %s its settings", host)
+		}
+	}
+	n.admin(`ottla init kafka-1 kafka-2 kafka-3 --rack kafka-1=a,kafka-2=b,kafka-3=c; cd ottla-cluster
+		echo log.dirs=/var/lib/ottla/a,/var/lib/ottla/b >>kafka-2/server.properties`)
+	n.admin(n.install("kafka-3"), uncompared)
+	n.admin(n.install("kafka-2") + "\n" + n.install("kafka-1") + "; ottla health --wait 80s")
+
+	// Only kafka-3 runs with the new value, which kafka-4 inherits. Then kafka-1 is replaced with the old one.
+	n.admin("echo log.retention.hours=720 >>kafka-3/server.properties\n" + n.install("kafka-3") + "; ssh kafka-3 systemctl restart ottla; ottla health --wait 80s")
+	n.admin("ottla init --add kafka-4 --rack kafka-4=a --data-dir /var/lib/ottla/big")
+	installCompared("kafka-4")
+	replace := func(host string) {
+		n.switchOff(host)
+		n.admin("rm -r $MACHINES/" + host + "/{etc,work}")
+		n.newDisk(host)
+		n.boot(host)
+	}
+	replace("kafka-1")
+	installCompared("kafka-1")
+	n.admin("ottla health --wait 80s", "3 of 3 voters; 4 of 4 brokers")
+
+	// Without a quorum, the running brokers still tell their settings, so a wrong value is refused and the right one passes.
+	n.cutPower("kafka-2", "kafka-3")
+	n.admin("ottla init --add kafka-5 --rack kafka-5=b; cp kafka-5/server.properties right; echo log.retention.hours=1 >>kafka-5/server.properties")
+	n.refused(n.install("kafka-5"), "log.retention.ms=604800000\n# Another broker has log.retention.ms=2592000000")
+	n.admin("mv right kafka-5/server.properties")
+	installCompared("kafka-5")
+	n.boot("kafka-2")
+	n.boot("kafka-3")
+	n.admin(n.installTogether("kafka-2", "kafka-3")+"ottla health --wait 80s", "3 of 3 voters; 5 of 5 brokers")
 }
