@@ -66,6 +66,20 @@ func (c *codeBlocks) block(heading string, index int) string {
 	return c.find(heading, index).Text
 }
 
+// blockOf returns the first block under a heading that several pages have.
+func (c *codeBlocks) blockOf(page, heading string) string {
+	c.tb.Helper()
+	id := blockID{heading, 0}
+	for _, b := range c.all[id] {
+		if b.page == guide(page)[0] {
+			c.used[id] = true
+			return b.Text
+		}
+	}
+	c.tb.Fatalf("%s has no code block under %q", page, heading)
+	return ""
+}
+
 // leftOut matches the lines that the pages do not show: the notice of the variable, reports of progress, and
 // what safe-to-stop --wait has waited for.
 var leftOut = regexp.MustCompile(`(?m)^(Using .* from OTTLA_COMMAND_CONFIG|Waiting|Warning: trying group|` +

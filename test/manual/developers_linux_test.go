@@ -52,7 +52,7 @@ func TestPagesOnRecords(t *testing.T) {
 	// One cluster plays both parts.
 	n.admin("ottla topics --create --topic staged")
 	n.admin(write("orders", `{"value":"2 lamps"}`, `{"value":"1 desk"}`))
-	toItself := strings.NewReplacer("-b prod-1:9092 ", "", "-b staging-1:9092 --topic orders", "--topic staged")
+	toItself := strings.NewReplacer("prod.properties", "admin.properties", "staging.properties --topic orders", "admin.properties --topic staged")
 	n.compare("Copy records to another cluster", 0, n.admin(toItself.Replace(n.block("Copy records to another cluster", 0))), numbers)
 	n.admin("ottla console-consumer --topic staged --from-beginning --exit-at-end", "2 lamps\n1 desk\n")
 

@@ -172,7 +172,7 @@ func (w *walkthrough) restart() {
 		w.run(2, ready)
 	}
 	w.upgrade(2)
-	w.block("Upgrade", 3) // a sample of the output, and no command
+	w.block("Upgrade", 1) // a sample of the output, and no command
 }
 
 func (w *walkthrough) finishMigration() {
@@ -250,5 +250,6 @@ func (w *walkthrough) recoverQuorum() {
 func (w *walkthrough) removeBroker() {
 	w.await(1, w.block("Remove a broker", 0), "Broker 4 holds no replicas, and stays cordoned")
 	w.signal(syscall.SIGTERM, 4)
-	w.run(1, w.block("Remove a broker", 1))
+	unregister, _, _ := strings.Cut(w.block("Remove a broker", 1), "ottla init")
+	w.run(1, unregister)
 }

@@ -2,6 +2,7 @@ package manual
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -26,6 +27,7 @@ type network struct {
 	root        string
 	environment []string
 	running     map[string]*exec.Cmd
+	login       string // a client file in place of admin.properties
 }
 
 func newNetwork(t *testing.T, hosts int) *network {
@@ -95,6 +97,15 @@ func (n *network) switchOff(name string) {
 	_ = cmd.Wait()
 }
 
+// newMachine replaces a host with an empty one.
+func (n *network) newMachine(host string) {
+	n.t.Helper()
+	n.switchOff(host)
+	n.admin("rm -r $MACHINES/" + host + "/{etc,work}")
+	n.newDisk(host)
+	n.boot(host)
+}
+
 // cutPower discards what the hosts have not fsynced.
 func (n *network) cutPower(hosts ...string) {
 	n.t.Helper()
@@ -111,7 +122,7 @@ func (n *network) log(host string) string {
 
 // command runs a script on the administrator's machine, in the cluster's directory once that exists.
 func (n *network) command(ctx context.Context, script string) *exec.Cmd {
-	const prologue = "if [ -d ottla-cluster ]; then cd ottla-cluster; export OTTLA_COMMAND_CONFIG=$PWD/admin.properties; fi\n"
+	prologue := "if [ -d ottla-cluster ]; then cd ottla-cluster; export OTTLA_COMMAND_CONFIG=$PWD/" + cmp.Or(n.login, "admin.properties") + "; fi\n"
 	cmd := exec.CommandContext(ctx, "testdata/machines/ssh", administrator, prologue+script)
 	cmd.Env, cmd.WaitDelay = n.environment, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -155,6 +166,12 @@ func (n *network) match(out string, patterns ...string) {
 			n.t.Fatalf("the output does not match %q", pattern)
 		}
 	}
+}
+
+// expectNoDenial fails the test if a node has refused a principal that begins with some text.
+func (n *network) expectNoDenial(principal string) {
+	n.t.Helper()
+	n.admin("! grep 'Denied operation.*" + principal + "' $MACHINES/kafka-*/log/ottla.log")
 }
 
 // eventually repeats a script until it succeeds.

@@ -12,11 +12,20 @@ const numbers = number + `( -> ` + number + `)?`
 
 const number = `\b\d[\d.,]*( [kMG]?B|m\d+s|m?s|%)?`
 
+// setUpWithOperator starts a cluster from ottla init. All later commands have a person's login, and not the super user's.
+func (n *network) setUpWithOperator() {
+	const heading = "Give each administrator a login"
+	n.admin(n.block("Write the files", 0))
+	n.admin(n.installTogether(threeHosts...)+"ottla health --wait 80s", fmt.Sprintf(healthy, 3))
+	n.follow(heading, 0)
+	n.follow(heading, 1, leader)
+	n.login = "operator-1.properties"
+}
+
 // withOrders starts a cluster from ottla init, with records in the topic orders.
 func withOrders(t *testing.T, hosts int) *network {
 	n := newNetwork(t, hosts)
-	n.admin(n.block("Write the files", 0))
-	n.admin(n.installTogether(threeHosts...)+"ottla health --wait 80s", fmt.Sprintf(healthy, 3))
+	n.setUpWithOperator()
 	n.admin("ottla topics --create --topic orders --replica-assignment 1:2:3,2:3:1,3:1:2,1:3:2")
 	n.admin(`for p in 0 1 2 3; do seq 1000 | ottla console-producer --topic orders --partition $p; done`)
 	return n
@@ -76,12 +85,17 @@ func TestPagesOnTheClustersSize(t *testing.T) {
 	n.follow("Add a controller", 0)
 	n.admin(set(n.block("Add a controller", 1), "kafka-5/server.properties"))
 	n.follow("Add a controller", 2)
+	n.admin("sed -i 's/^controller.quorum.bootstrap.servers=.*/&,kafka-5:9093/' kafka-[1235]/server.properties")
+	n.admin(strings.Replace(n.block("Remove a broker", 0), "brokers 4", "brokers 3", 1))
 	voters := regexp.MustCompile(`.*Observer.*`).ReplaceAllString(n.admin(n.block("Remove a controller", 0)), "") // the broker that has left
 	n.compare("Remove a controller", 0, voters, numbers, "Leader|Follower")
 	id := regexp.MustCompile(`(?m)^3\s+(\S+)`).FindStringSubmatch(voters)[1]
 	remove := regexp.MustCompile(`-id \S{22}`).ReplaceAllLiteralString(n.block("Remove a controller", 1), "-id="+id)
 	n.compare("Remove a controller", 1, n.admin(remove))
-	n.eventually("ottla health | grep '3 of 3 voters'")
+	n.admin("ssh kafka-3 systemctl stop ottla")
+	n.saveRollScript()
+	n.admin(n.block("Remove a controller", 2))
+	n.admin("ottla health --command-config admin.properties | grep -E '^(Healthy|RISK)'", `(?m)^Healthy: controller \d leads 3 of 3 voters; 3 of 3 brokers.*\n\z`)
 	n.requireUsed(guide("add-a-broker", "replication-factor", "move-partitions", "remove-a-broker", "add-a-controller", "remove-a-controller"))
 }
 

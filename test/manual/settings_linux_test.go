@@ -49,10 +49,7 @@ func TestInitWithEditedHosts(t *testing.T) {
 	n.admin("ottla topics --delete --topic spread")
 
 	// The printed lines let a new machine in, although no other broker runs with its old file.
-	n.switchOff("kafka-4")
-	n.admin("rm -r $MACHINES/kafka-4/etc $MACHINES/kafka-4/work")
-	n.newDisk("kafka-4")
-	n.boot("kafka-4")
+	n.newMachine("kafka-4")
 	n.admin("grep '^[a-z.]*=' >>kafka-4/server.properties <<'END'\n" + refusal + "END")
 	n.admin(n.install("kafka-4")+"; ottla health --wait 80s", "4 of 4 brokers")
 	n.admin("! ottla health | grep differ")

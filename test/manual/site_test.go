@@ -93,6 +93,7 @@ func (s *site) localize(id int, text string) string {
 		"=:9095", fmt.Sprintf("=kafka-%d:9095", id),
 		"/var/lib/ottla", s.path(id, "data"),
 		"/etc/ottla", s.path(id, ""),
+		"/var/tmp", s.path(id, ""),
 		"/mnt/kafka-4", s.path(4, "data"),
 	).Replace(text)
 	text = strings.NewReplacer(s.addresses...).Replace(text)
@@ -146,6 +147,8 @@ func (s *site) lose(ids ...int) {
 
 var (
 	assignment = regexp.MustCompile(`^(export )?[A-Z_]+=\S+$`)
+	// remote matches how a page reaches a host. The tests choose the machine themselves.
+	remote = regexp.MustCompile(`^ssh -t \S+ sudo (-u ottla )?`)
 	// explicitTarget matches commands that do not take their address from the variable.
 	explicitTarget = regexp.MustCompile(`--bootstrap-|ottla (storage|ready|metadata-quorum recover) `)
 )
@@ -154,10 +157,10 @@ var (
 func (s *site) run(id int, block string) {
 	s.t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(block)) {
-		switch line = strings.TrimSpace(line); {
+		switch line = remote.ReplaceAllString(strings.TrimSpace(line), ""); {
 		case assignment.MatchString(line):
 			s.variables = append(s.variables, s.localize(id, strings.TrimPrefix(line, "export ")))
-		case line == "ottla server server.properties":
+		case line == "ottla server server.properties", line == "systemctl start ottla":
 			s.start(id)
 		default:
 			s.await(id, line, "")
@@ -169,7 +172,7 @@ func (s *site) run(id int, block string) {
 // that talk to the cluster are repeated: they may arrive during an election.
 func (s *site) await(id int, line, want string) string {
 	s.t.Helper()
-	line = strings.TrimSpace(line)
+	line = remote.ReplaceAllString(strings.TrimSpace(line), "")
 	usesVariable := strings.Contains(line, "ottla ") && !explicitTarget.MatchString(line)
 	if binary, _ := os.Readlink(s.path(id, "bin/ottla")); usesVariable && binary != s.current { // an earlier release may lack it
 		line += " --bootstrap-server kafka-1:9092"

@@ -16,9 +16,8 @@ import (
 
 // Words of the guide's commands, which the tests replace.
 const (
-	ordersTime   = "2027-01-05T20:35:01.729Z"
-	pricesTime   = "2027-01-05T20:35:33.775Z"
-	scratchLogin = " --command-config scratch.properties"
+	ordersTime = "2027-01-05T20:35:01.729Z"
+	pricesTime = "2027-01-05T20:35:33.775Z"
 )
 
 // varyingOutput matches sizes, which depend on how records were batched, and a checkpoint's age.
@@ -27,6 +26,10 @@ var varyingOutput = []string{`[\d.]+ k?B\b`, `\b\d{4,5} deleted`, `is \w+ old`}
 // needsNoAddress matches a command that reads only the store, or that names its cluster.
 var needsNoAddress = regexp.MustCompile(`^ottla backup (list|expire) |--bootstrap-server`)
 
+// onBackupHost leaves out how the guide reaches the backup's host, and gives a cluster's address in place of its client file.
+var onBackupHost = strings.NewReplacer("ssh -t kafka-3 sudo -u ottla ", "", " --command-config /etc/ottla/backup.properties", "",
+	"kafka-1:9094", "kafka-1:9092", "--command-config ../scratch/admin.properties", "--bootstrap-server scratch:9092")
+
 // page returns the blocks of a page of the guide, with the site's store. It adds the address
 // that a reader's environment has.
 func (s *site) page(name string) []pages.Block {
@@ -34,6 +37,10 @@ func (s *site) page(name string) []pages.Block {
 	for i, block := range blocks {
 		var commands strings.Builder
 		for line := range strings.Lines(block.Text) {
+			line = onBackupHost.Replace(line)
+			if !strings.HasPrefix(line, "ottla ") { // test/manual has the hosts and their services
+				continue
+			}
 			if !needsNoAddress.MatchString(line) {
 				line = strings.TrimSpace(line) + atCluster + "\n"
 			}
@@ -112,7 +119,7 @@ func TestGuideOutputOfARehearsalAndARebuild(t *testing.T) {
 		s.backUp()
 	}
 	scratch := ottlatest.Start(t, ottlatest.Brokers(1))
-	s.words = append(s.words, scratchLogin, "", "scratch:9092", scratch.BootstrapServers())
+	s.words = append(s.words, "scratch:9092", scratch.BootstrapServers())
 	s.follow(s.page("verify-a-backup.md")...)
 
 	s.words = append([]string{"kafka-1:9092", addressOf(securedCluster(t))}, s.words...)

@@ -32,7 +32,8 @@ func TestManualFailback(t *testing.T) {
 	}
 	awaitRecords(t, old, "orders", 1002)
 
-	args := strings.Fields(blocks[2].Text)[2:]
+	_, remote, _ := strings.Cut(blocks[2].Text, "ottla dump-log")
+	args := strings.Fields(strings.Trim(remote, "'\"\n"))
 	last := &args[len(args)-1]
 	files, err := filepath.Glob(filepath.Join(old.Brokers()[0].Dir(), "data", strings.TrimPrefix(*last, "/var/lib/ottla/")))
 	must(t, err)

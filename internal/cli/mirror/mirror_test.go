@@ -105,7 +105,11 @@ type guide struct {
 }
 
 func newGuide(t *testing.T, old, target *ottlatest.Cluster, settings string) guide {
-	return guide{t, strings.NewReplacer("new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
+	addressOf := func(c *ottlatest.Cluster) string { return "\nbootstrap.servers=" + c.BootstrapServers() }
+	return guide{t, strings.NewReplacer("--command-config ../standby/admin.properties", "-b "+target.BootstrapServers(),
+		"--command-config admin.properties", "-b "+old.BootstrapServers(),
+		"../standby/mirror.properties", writeFile(t, addressOf(target)), "mirror.properties", writeFile(t, settings+addressOf(old)),
+		"new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
 		"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s", " plan", " plan --quiet-time 0s",
 		" &&", "")} // a test stops at any failure
 }
@@ -114,6 +118,9 @@ func newGuide(t *testing.T, old, target *ottlatest.Cluster, settings string) gui
 func (g guide) run(lines string, texts ...string) (output string) {
 	g.Helper()
 	for line := range strings.Lines(lines) {
+		if !strings.Contains(line, "--bootstrap-server") && !strings.Contains(line, "--command-config") {
+			line = strings.TrimSpace(line) + " --bootstrap-server new:9092" // as from a reader's environment
+		}
 		code, out := mirror(g.T, strings.Fields(g.words.Replace(line))[2:]...)
 		if code != 0 || strings.Contains(out, password) {
 			g.Fatalf("%s: exit code %d:\n%s", line, code, out)
@@ -292,6 +299,7 @@ func TestRefusals(t *testing.T) {
 	expect(t, unbounded, create(good, "good"), 1, "config.providers.mirror.param.allowed.paths is not set")
 	expect(t, target, create(good, ".*")+" --exclude no-.*"+asAdmin, 0, `Warning: "acks"`, "New topics: 1")
 	expect(t, target, "alter"+asAdmin, 1, "no option to change")
+	expect(t, target, "create --topics good --source-config "+good+asAdmin, 1, "--source is missing")
 	expect(t, target, "verify"+asAdmin, 1, "pass --source-config")
 	expect(t, target, "verify --source-config "+good+asAdmin, 1, "must declare the provider mirror")
 	text, err := os.ReadFile(good)
