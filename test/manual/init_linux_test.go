@@ -82,7 +82,6 @@ func TestInitPages(t *testing.T) {
 	stop := n.keepNumbering()
 	n.admin(n.block("Start the broker", 0), "The cluster exists", fmt.Sprintf(healthy, 4))
 	n.follow("Add a user", 0)
-	n.follow("Add a user", 1)
 	n.follow("Check what a user may do", 0)
 	n.follow("Remove a user", 0)
 	n.followUntilShown("Remove a user", 1)

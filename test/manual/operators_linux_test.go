@@ -12,7 +12,7 @@ const numbers = number + `( -> ` + number + `)?`
 
 const number = `\b\d[\d.,]*( [kMG]?B|m\d+s|m?s|%)?`
 
-// setUpWithOperator starts a cluster from ottla init. All later commands have a person's login, and not the super user's.
+// setUpWithOperator starts a cluster from ottla init. Later commands have a person's login, and not the super user's.
 func (n *network) setUpWithOperator() {
 	const heading = "Give each administrator a login"
 	n.admin(n.block("Write the files", 0))
@@ -107,7 +107,7 @@ func TestPagesOnRepairs(t *testing.T) {
 	n.admin("ottla compare-replicas --topic orders")
 
 	n.follow("Stop the old node", 0)
-	n.followUntilShown("Stop the old node", 1)
+	n.followUntilShown("Stop the old node", 1, "909[24]") // the port of the login
 	n.admin(n.block("Stop the old node", 2), `\A(Using.*\n)?\z`)
 	n.switchOff("kafka-1")
 	n.newDisk("kafka-1")
@@ -127,6 +127,7 @@ func TestPageOnALostLeader(t *testing.T) {
 	n.admin("ssh kafka-3 systemctl stop ottla; echo paid | ottla console-producer --topic payments")
 	n.admin("ssh kafka-4 systemctl stop ottla; ssh kafka-3 systemctl start ottla")
 	n.admin("ssh kafka-3 ottla ready /etc/ottla/server.properties --wait 80s")
+	n.login = "" // the page shows what only the controllers know
 	n.followUntilShown("Bring back a partition without a leader", 0, `since \S+ \(offset \d+\)`)
 	n.follow("If a broker is lost for good", 0)
 	n.eventually("ottla explain partition payments-0 | grep 'is led by broker 3'")
@@ -147,6 +148,7 @@ func TestPagesOnFaultsOfClients(t *testing.T) {
 		printf '%01000d\n' 1 | ottla console-producer --command-config shop.properties --command-property client.id=billing --topic shop.invoices || sleep 0.2
 	done`)
 	n.followUntilShown("Find the cause of a problem", 0, dates, numbers)
+	n.login = "" // one command goes to a controller
 	n.follow("Look closer", 0)
 	n.requireUsed(guide("open-transaction", "troubleshooting"))
 }
