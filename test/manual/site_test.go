@@ -157,7 +157,8 @@ var (
 func (s *site) run(id int, block string) {
 	s.t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(block)) {
-		switch line = remote.ReplaceAllString(strings.TrimSpace(line), ""); {
+		line = remote.ReplaceAllString(strings.TrimSpace(line), "")
+		switch {
 		case assignment.MatchString(line):
 			s.variables = append(s.variables, s.localize(id, strings.TrimPrefix(line, "export ")))
 		case line == "ottla server server.properties", line == "systemctl start ottla":
