@@ -21,6 +21,7 @@ import (
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
 NONE < duration < config, env, protocol, record, cli/command, security/refresh, controller/operation;
+duration < moment < cli/command;
 NONE < uuid, kerr, structures/tree, config, metadata/acl, logging, logging/logattr, /schemas;
 uuid < condition;
 NONE < logging/plural < mirror/cutover, backup/archive, cli/command;
@@ -91,6 +92,7 @@ controller/acls, controller/credentials, controller/quotas < controller;
 raft, metadata/registration, structures/tree < image < observe/explain;
 image < controller/balancer/ledger;
 balance, controller, controller/balancer/ledger < controller/balancer < node;
+balance, controller/balancer/ledger, metadata/mirrorledger < observe/explain;
 
 # tiered storage
 config, env < remotestore < tiered;
@@ -168,12 +170,14 @@ server, format < node;
 # who makes processes
 node, env/sim < sim;
 node < observe/inspect < observe/monitor;
+NONE < record/jsonline < observe/search, cli/console;
 storage < observe/search < observe/inspect;
 NONE < observe/amount < observe/order, observe/samples < observe/inspect;
 uuid < observe/samples;
 backup < observe/monitor;
 observe/explain, logging/plural, topicpolicy < observe/diagnosis < observe/survey;
-observe/inspect, observe/survey < observe/console;
+observe/diagnosis < observe/inspect;
+observe/inspect, observe/survey, moment < observe/console;
 env/real, protocol < env/process;
 env/process, kerr < cluster/inject < cluster;
 observe/monitor, observe/console, env/memnet, env/process < cluster < /ottlatest;
@@ -250,7 +254,7 @@ var dependencies = map[string]struct {
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
 	"github.com/coreos/go-systemd/v22":      {[]string{"cli/systemd"}, "readiness notifications, and detecting the journal"},
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
-	"github.com/go-json-experiment/json":    {[]string{"cli/console", "cli/setup"}, "JSON, read strictly and quickly; encoding/json takes doubled fields and changes invalid text"},
+	"github.com/go-json-experiment/json":    {[]string{"cli/console", "cli/setup", "record/jsonline"}, "JSON, read strictly and quickly; encoding/json takes doubled fields and changes invalid text"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/schollz/progressbar/v3":     {[]string{"cli/progress"}, "progress bars"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},

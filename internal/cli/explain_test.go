@@ -36,7 +36,7 @@ func TestExplainRunning(t *testing.T) {
 	says(`^Broker 1 runs\. It has 2 replicas, leads 2`, "explain", "broker", "1", "--bootstrap-controller", all)
 	says(`^orders-0 is led by broker 1`, "explain", "partition", "orders-0", "--snapshot", c.Brokers()[0].Dir()+"/data")
 	says(`^0\n1\nid\nname\n$`, "metadata-shell", "--bootstrap-server", c.BootstrapServers(), "ls", "/image/topics/byName/orders")
-	says(`leads the quorum in epoch \d+\. 3 of 3 voters follow it; 2 are needed\.\nWhat the metadata log says about it:\n(.*\n)*  offset \d+ .* controller 10\d was elected, epoch \d+\n$`,
+	says(`leads the quorum in epoch \d+\. 3 of 3 voters follow it; 2 are needed\.\nWhat the metadata log says about it:\n(.*\n)*  offset \d+ .* controller 10\d leads epoch \d+ with the votes of [\d,]+\n$`,
 		"explain", "quorum", "--bootstrap-server", c.BootstrapServers())
 
 	active := c.ActiveController()

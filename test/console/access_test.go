@@ -87,7 +87,10 @@ func TestLoginOnAPlaintextCluster(t *testing.T) {
 	v.expect(http.StatusUnauthorized, "/login", url.Values{"user": {"ops"}, "password": {""}})
 	setPassword("second")
 	second := v.logIn("ops", "second")
-	first.expect(http.StatusUnauthorized, "/", nil)
+	const why = "your user was removed, or its password has changed"
+	if !strings.Contains(first.expect(http.StatusUnauthorized, "/", nil).body, why) || strings.Contains(v.send("/", nil).body, "session has ended") {
+		t.Error("the login must say why a session has ended, and only to its user")
+	}
 	for password, status := range map[string]int{"first": http.StatusUnauthorized, "second": http.StatusOK} {
 		v.with("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte("ops:"+password))).expect(status, "/quorum.json", nil)
 	}
@@ -118,7 +121,7 @@ func TestACLsOverTLS(t *testing.T) {
 	v.expect(http.StatusUnauthorized, "/topics", nil)
 	admin, dev, ops := v.logIn("admin", password), v.logIn("dev", password), v.logIn("ops", password)
 	admin.await("/", "Healthy", "1 of 1 voter; 2 of 2 brokers serving")
-	admin.await("/transactions", "payroll-run", "payroll-0")
+	admin.await("/transactions", "payroll-run", "payroll-0", "--command-config client.properties")
 	admin.await("/metadata-log?type=Config", "ssl.key.password = (hidden)")
 	admin.await("/metadata-log.json?type=UserScramCredential", `"StoredKey","Value":"(hidden)"`)
 	admin.await("/brokers/2", "sasl.jaas.config")

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -85,4 +86,11 @@ func awaitExplained(t *testing.T, c *cluster.Cluster, args []string, texts ...st
 		}
 		return nil
 	})
+}
+
+// printed returns a tool's output, whatever its exit code.
+func printed(bootstrap string, args ...string) string {
+	var out strings.Builder
+	cli.Main(slices.Concat([]string{"ottla"}, args, []string{"--bootstrap-server", bootstrap}), nil, &out, &out)
+	return out.String()
 }

@@ -65,7 +65,7 @@ func TestFindRecords(t *testing.T) {
 	for query, want := range map[string][]string{
 		"": all, "q=trace": all, "q=k77": {"k77"}, "q=%3C5%3E": {"k5"}, "q=name78": {"k78"}, "q=trace79": {"k79"}, "q=k77&partition=0": nil,
 		"time=1970-01-01+00:01:40": all[29:], "time=1970-01-01+00:01": all[10:],
-		"time=1000": {"k1", "k0"}, "time=1960-01-01": nil, "partition=1&offset=1": {"k4", "k1"}, "partition=3": nil,
+		"time=1970-01-01T00:00:01.000": {"k1", "k0"}, "time=1960-01-01": nil, "partition=1&offset=1": {"k4", "k1"}, "partition=3": nil,
 	} {
 		if got := v.keys("/topics/orders/records.json?" + query); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", query, got, want)
@@ -75,15 +75,16 @@ func TestFindRecords(t *testing.T) {
 	v.await("/topics/orders/records?q=absent", "No match", "130 records", "4 partitions", "reached the start", "white space")
 	for text, want := range map[string]string{
 		"1970-01-01": "01 23:59:59.999", "1970-01-01+00:01": "01 00:01:59.999", "1970-01-01T01:00:05%2B01:00": "01 00:00:05.999",
-		"1970-01-01+00:00:05.250": "01 00:00:05.250", "1798761750": "21 19:39:21.750",
+		"1970-01-01+00:00:05.250": "01 00:00:05.250", "1970-01-01T00:00:05": "01 00:00:05.999",
 	} {
 		v.await("/topics/orders/records?time="+text, "Up to 1970-01-"+want+" UTC.")
 	}
+	v.await("/topics/orders/records?time=1798761750", "Up to 2027-01-01 00:02:30.999 UTC.")
 	v.await("/topics/orders/records?key=k1", "has no effect")
 	v.lacks("/topics/orders/records?q=absent", "data-live")
 	v.await("/topics/orders/records?partition=0&offset=99", "Offset 99 does not exist yet")
 	for query, message := range map[string]string{
-		"offset=-1": "whole number", "time=soon": "write 12:04", "time=1&offset=1": "not both", "partition=4": "partitions 0 to 3",
+		"offset=-1": "whole number", "time=soon": "write 12:04", "time=1204": "write 12:04", "time=1&offset=1": "not both", "partition=4": "partitions 0 to 3",
 		"cursor=BAE": "cursor is incomplete", "q=" + strings.Repeat("x", 1025): "limit is 1024",
 	} {
 		v.refuses(http.StatusBadRequest, "/topics/orders/records?"+query, message)
@@ -173,13 +174,13 @@ func TestASearchUpToATimeNamesWhatItHasNotRead(t *testing.T) {
 	for n, ms := range []int64{1000, 9000, 2000, 9000} {
 		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.UnixMilli(ms), Key: fmt.Append(nil, "k", n)}).FirstErr())
 	}
-	const path = "/topics/orders/records.json?q=k&time=5000"
+	const path = "/topics/orders/records.json?q=k&time=1970-01-01T00:00:05.000"
 	late := data[struct{ Late string }](v, path, "the offsets 1 to 3 of partition 0").Late
 	if got := slices.Concat(v.keys(path), v.keys(late)); !slices.Equal(got, []string{"k0", "k2"}) {
 		t.Errorf("the two searches find %v", got)
 	}
-	v.await("/topics/orders/records?q=k2&time=5000", "Search them")
-	v.lacks("/topics/orders/records?q=k2&time=5000", "reached the start")
-	v.await("/topics/orders/records?q=k2&time=9000", "reached the start")
+	v.await("/topics/orders/records?q=k2&time=1970-01-01T00:00:05.000", "Search them")
+	v.lacks("/topics/orders/records?q=k2&time=1970-01-01T00:00:05.000", "reached the start")
+	v.await("/topics/orders/records?q=k2&time=1970-01-01T00:00:09", "reached the start")
 	v.refuses(http.StatusBadRequest, "/topics/orders/records?late=1", "give late=1 and a time")
 }

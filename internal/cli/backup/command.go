@@ -26,6 +26,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/task"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/moment"
 	"github.com/ottla-io/ottla/internal/remotestore"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/security"
@@ -207,7 +208,7 @@ func (s *session) unmatchedParts(checkpoint *archive.Checkpoint) (problems []str
 // duration returns a flag's duration, which must be at least a minimum.
 func (s *session) duration(flag string, minimum time.Duration) (time.Duration, error) {
 	text, _ := s.cmd.Flags().GetString(flag)
-	d, err := command.ParseDuration(text)
+	d, err := moment.ParseDuration(text)
 	if err == nil && d < minimum {
 		err = fmt.Errorf("use at least %v", minimum)
 	}

@@ -1,93 +1,27 @@
 package command
 
 import (
-	"cmp"
-	"errors"
-	"math"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ottla-io/ottla/internal/duration"
+	"github.com/ottla-io/ottla/internal/moment"
 )
-
-const day = 24 * time.Hour
-
-var (
-	longUnit = regexp.MustCompile(`^(\d{1,4})(y|mo|w|d)(.*)$`)
-	// A month and a year have their longest lengths, so that --keep never keeps less than the calendar says.
-	longUnits = map[string]time.Duration{"y": 366 * day, "mo": 31 * day, "w": 7 * day, "d": day}
-
-	errDuration = errors.New("use a duration such as 30d, 15m or PT15M; the units are ms, s, m (minutes), h, d, w, mo and y")
-
-	// unixMillis is a time since 2001. Seconds have 10 digits, microseconds 16, and a date such as 202701081255 has 8, 10, 12 or 14.
-	unixMillis = regexp.MustCompile(`^[1-9]\d{12}$`)
-)
-
-// ParseDuration is time.ParseDuration with longer units in front, and without a sign. It also takes ISO 8601, as in PT15M.
-func ParseDuration(text string) (total time.Duration, _ error) {
-	text = strings.TrimSpace(text)
-	if d, ok := duration.ParseISO(text); ok {
-		return d, nil
-	}
-	for m := longUnit.FindStringSubmatch(text); m != nil; m = longUnit.FindStringSubmatch(text) {
-		n, _ := strconv.Atoi(m[1]) // the pattern bounds it
-		if time.Duration(n) > (math.MaxInt64-total)/longUnits[m[2]] {
-			return 0, errDuration
-		}
-		total += time.Duration(n) * longUnits[m[2]]
-		text = cmp.Or(m[3], "0")
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 || total+d < 0 {
-		return 0, errDuration
-	}
-	return total + d, nil
-}
-
-// ParseTime takes the common spellings of a date and a time with a zone. Without one, a time is ambiguous.
-// A date alone is its start in UTC, and a number of 13 digits is Unix time in milliseconds.
-func ParseTime(text string) (time.Time, bool) {
-	text = strings.ToUpper(strings.TrimSpace(text))
-	if unixMillis.MatchString(text) {
-		ms, _ := strconv.ParseInt(text, 10, 64) // the pattern bounds it
-		return time.UnixMilli(ms), true
-	}
-	if t, err := time.Parse(time.DateOnly, text); err == nil {
-		return t, true
-	}
-	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02 15:04", "20060102T150405", "20060102T1504"} {
-		for _, zone := range []string{"Z07:00", "Z0700", "Z07", "UTC", "GMT", "-0700 MST"} {
-			for _, layout := range []string{clock + zone, clock + " " + zone} {
-				if t, err := time.Parse(layout, text); err == nil {
-					return t, true
-				}
-			}
-		}
-	}
-	return time.Time{}, false
-}
 
 // Moment returns the time of a flag, which may be written as a duration before now. It is never before 1970, because
 // requests give negative times other meanings.
 func Moment(cmd *cobra.Command, flag string, now time.Time) (time.Time, error) {
 	text := Text(cmd, flag)
-	at, isTime := ParseTime(text)
-	isAmbiguous := strings.TrimSpace(text) == "0" // now as a duration, but 1970 as a time
-	if age, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil && !isAmbiguous {
-		at = now.Add(-age)
-	} else if !isTime {
+	at, isTime := moment.Parse(text, now)
+	if !isTime {
 		return at, Usagef("--%s: value '%s' is invalid; use a duration ago such as 15m or 2d, a time with its zone such as 2027-01-31T14:00Z, "+
 			"a date in UTC, or Unix time in milliseconds, with 13 digits", flag, text)
 	}
 	return time.UnixMilli(max(at.UnixMilli(), 0)), nil
 }
 
-// DurationFlag is the method Duration of a flag set, with the spellings of ParseDuration.
+// DurationFlag is the method Duration of a flag set, with the spellings of moment.ParseDuration.
 func DurationFlag(flags *pflag.FlagSet, name string, value time.Duration, usage string) {
 	DurationVar(flags, new(time.Duration), name, value, usage)
 }
@@ -105,7 +39,7 @@ func (d *durationValue) Type() string   { return "duration" }
 func (d *durationValue) String() string { return time.Duration(*d).String() }
 
 func (d *durationValue) Set(text string) error {
-	value, err := ParseDuration(text)
+	value, err := moment.ParseDuration(text)
 	*d = durationValue(value)
 	return err
 }

@@ -12,11 +12,13 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/record/jsonline"
 )
 
 const (
 	// maxTimestamp lies in the year 2262. franz-go counts nanoseconds, and would send a later time wrongly.
-	maxTimestamp = math.MaxInt64 / int64(time.Millisecond)
+	maxTimestamp = jsonline.MaxTimestamp
 	noTimestamp  = -1
 	// maxEscapeBytes is the longest spelling of a byte in a string, as in \u0000.
 	maxEscapeBytes = 6

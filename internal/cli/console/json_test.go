@@ -72,8 +72,9 @@ func checkRoundTrip(t *testing.T, filter func(lines string) string) {
 
 func TestATimestampThatTheClientCannotHoldIsUnknown(t *testing.T) {
 	microseconds := int64(1_799_000_000_000_000)
-	if got := string(appendTimestamp(nil, time.Unix(0, microseconds*1e6))); got != "null" {
-		t.Errorf("the timestamp is %s", got)
+	var line strings.Builder
+	if err := new(JSONWriter).Write(&line, &kgo.Record{Timestamp: time.Unix(0, microseconds*1e6)}); err != nil || !strings.Contains(line.String(), `"timestamp":null`) {
+		t.Errorf("the line is %s, with %v", &line, err)
 	}
 }
 

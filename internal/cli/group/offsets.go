@@ -14,6 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/moment"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -108,7 +109,7 @@ func parseDateTime(text string) (time.Time, error) {
 			return when, nil
 		}
 	}
-	if when, ok := command.ParseTime(text); ok {
+	if when, ok := moment.ParseTime(text); ok {
 		return when, nil
 	}
 	return time.Time{}, fmt.Errorf("--to-datetime %q is invalid; write it with its zone, as in 2027-01-31T14:00Z, or give a duration to --by-duration", text)

@@ -19,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/moment"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -46,7 +47,7 @@ func (t *groupTool) resetTime() (time.Time, error) {
 	if command.Given(t.cmd, "to-datetime") {
 		return parseDateTime(command.Text(t.cmd, "to-datetime"))
 	}
-	age, err := command.ParseDuration(command.Text(t.cmd, "by-duration"))
+	age, err := moment.ParseDuration(command.Text(t.cmd, "by-duration"))
 	if err != nil {
 		return time.Time{}, command.Usagef("--by-duration is invalid; %v", err)
 	}

@@ -60,6 +60,6 @@ func printElections(s *command.Streams, l *explain.Ledger) {
 		fmt.Fprintln(s.Out, "What the metadata log says about it:")
 	}
 	for _, e := range l.Elections[max(0, len(l.Elections)-shown):] {
-		fmt.Fprintf(s.Out, "  offset %d  %s  controller %d was elected, epoch %d\n", e.Offset, e.Time.Format("2006-01-02 15:04:05.000"), e.Leader, e.Epoch)
+		fmt.Fprintf(s.Out, "  offset %d  %s  %s\n", e.Offset, e.Time.Format("2006-01-02 15:04:05.000"), e.Text)
 	}
 }

@@ -71,6 +71,7 @@ func partitionsOf(batch []flight) []partition {
 func (r *run) runBatch(ctx context.Context, s *survey, moves []balance.Move) (taken int, err error) {
 	for taken = len(moves); ; taken /= 2 {
 		next := r.journal
+		next.Later = r.meter.after(moves[:taken])
 		if next.Batch, err = r.stillValid(ctx, s, moves[:taken]); err != nil {
 			return 0, err
 		}

@@ -1,31 +1,25 @@
 package rebalance
 
 import (
-	"bytes"
-	"compress/flate"
 	"context"
 	"crypto/rand"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
 )
 
-// The journal is stored as a client metrics subscription that matches no client. That is the one
-// resource of Kafka's admin APIs that has a free name and holds free text which can be read back.
 const (
-	journalName = "ottla-rebalance"
+	journalName = balance.JournalName
 	// ownerKey is written only by a run that takes the journal over, so no write of the previous
-	// owner can take it back. stateKey holds "v1.<owner>.<revision>.<deflated JSON in base64>".
-	ownerKey, stateKey = "match", "metrics"
+	// owner can take it back.
+	ownerKey, stateKey = "match", balance.JournalStateKey
 	ownerPrefix        = "client_id=ottla-rebalance-"
 	nobody             = "none"
 	// maxState leaves room below the 32,767 bytes of a config value for the rates that a run adds.
@@ -46,6 +40,8 @@ type journal struct {
 	Batch    []flight       `json:"batch,omitempty"`
 	Entries  []addedEntries `json:"entries,omitempty"`
 	Settings []savedSetting `json:"settings,omitempty"`
+	// Later is for the web console. A run that resumes plans anew.
+	Later *balance.Remainder `json:"later,omitempty"`
 }
 
 // storedJournal is a journal as it was found in the cluster.
@@ -65,25 +61,10 @@ func (j *journal) resumeCommand() string {
 	return command
 }
 
-func (j *journal) encode() string {
-	var packed bytes.Buffer
-	w, _ := flate.NewWriter(&packed, flate.DefaultCompression) // the level is valid
-	_ = json.NewEncoder(w).Encode(j)                           // strings and numbers, into memory
-	_ = w.Close()
-	return base64.RawURLEncoding.EncodeToString(packed.Bytes())
-}
+func (j *journal) encode() string { return balance.EncodeJournal(j) }
 
-func decodeJournal(state string) (j journal, err error) {
-	if state == "" {
-		return j, nil
-	}
-	fields := strings.Split(state, ".")
-	if len(fields) != 4 || fields[0] != "v1" {
-		err = errors.New("its format is unknown")
-	} else {
-		packed := base64.NewDecoder(base64.RawURLEncoding, strings.NewReader(fields[3]))
-		err = json.NewDecoder(io.LimitReader(flate.NewReader(packed), 16<<20)).Decode(&j)
-	}
+func decodeJournal(state string) (journal, error) {
+	j, err := balance.DecodeJournal[journal](state)
 	if err != nil {
 		return journal{}, fmt.Errorf("read the journal of an earlier rebalance: %w; use the version of ottla that wrote it, "+
 			"or remove it with `ottla client-metrics --delete --name %s` and check the throttles", err, journalName)

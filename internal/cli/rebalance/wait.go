@@ -264,6 +264,13 @@ func (m *meter) resume(batch []flight) {
 
 func (m *meter) arrived(f *flight) { m.changed, m.copied = m.changed+1, m.copied+f.bytes() }
 
+// after returns what is left of the plan once some further moves are done.
+func (m *meter) after(moves []balance.Move) *balance.Remainder {
+	then := *m
+	then.advance(moves)
+	return &balance.Remainder{Moves: then.totalMoves - then.moves, Bytes: then.totalBytes - then.bytes}
+}
+
 func (m *meter) advance(moves []balance.Move) {
 	m.moves += len(moves)
 	for i := range moves {

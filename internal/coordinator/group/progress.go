@@ -165,10 +165,27 @@ func (s *shard) progressOf(g anyGroup, events []event, ends Ends, nowMs int64) c
 			list.offer(ranked[*condition.Backlog]{&b, end - e.offset, stillRank(b)})
 		}
 	})
+	p.IsLagPartial = s.lacksEnd(g, ends)
 	for _, c := range list.chosen() {
 		p.Backlogs = append(p.Backlogs, *c.item)
 	}
 	return p
+}
+
+// lacksEnd reports whether a group has an offset in a partition that ends does not have.
+func (s *shard) lacksEnd(g anyGroup, ends Ends) bool {
+	offsets := s.offsets.committed[g.groupID()]
+	if offsets == nil {
+		return false
+	}
+	for _, t := range offsets.topics {
+		for _, e := range t.entries {
+			if _, isKnown := ends[t.topic][e.partition]; !isKnown && e.offset >= 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // eachOffset visits a group's offsets in the topics that it reads, and that ends has. A group without members or in a

@@ -5,8 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/controller/balancer"
 	"github.com/ottla-io/ottla/internal/controller/balancer/ledger"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
@@ -16,11 +18,13 @@ import (
 
 type balancePage struct {
 	// Summary says what continuous balancing is doing.
-	Summary  string
-	Tone     string           `json:"-"`
-	Balancer *balancer.Status // nil if the active controller has not responded
-	Brokers  table[loadRow]
-	Moves    table[moveRow]
+	Summary string
+	// Rebalance describes an unfinished run of ottla rebalance, whose later batches are not among the Moves.
+	Rebalance string           `json:",omitempty"`
+	Tone      string           `json:"-"`
+	Balancer  *balancer.Status // nil if the active controller has not responded
+	Brokers   table[loadRow]
+	Moves     table[moveRow]
 	// Relocations are the moves between the directories of one broker.
 	Relocations table[relocationRow]
 	Gaps        []string
@@ -91,7 +95,8 @@ func (r *request) balance() page {
 			p.Gaps = append(p.Gaps, fmt.Sprintf("Broker %d has %s between its directories.", reply.Node, plural(more, "further move")))
 		}
 	}
-	p.Balancer, p.Summary, p.Tone = r.balancerStatus()
+	p.Balancer, p.Summary, p.Tone = r.balancerStatus(len(moving))
+	p.Rebalance = r.unfinishedRebalance()
 	stored := ledger.Read(r.img)
 	p.Brokers, p.Relocations = loadList.show(r, r.loadRows(loads, stored.Emptied)), relocationList.show(r, relocations)
 	p.Moves = moveList.show(r, r.moveRows(moving, stored, loads))
@@ -102,7 +107,26 @@ func (r *request) balance() page {
 	return page{Title: "Balance", template: "balance", data: p, Command: command}
 }
 
-func (r *request) balancerStatus() (status *balancer.Status, summary, tone string) {
+func (r *request) unfinishedRebalance() string {
+	type journal struct {
+		Request *struct{}
+		Later   *balance.Remainder
+	}
+	j, err := balance.DecodeJournal[journal](r.img.Configs.Get(image.ResourceClientMetrics, balance.JournalName)[balance.JournalStateKey])
+	const unfinished = "A run of ottla rebalance is unfinished. It moves one batch at a time, and the table has the running one."
+	switch {
+	case err != nil:
+		return fmt.Sprintf("The journal of ottla rebalance cannot be read: %v.", err)
+	case j.Request == nil:
+		return ""
+	case j.Later == nil:
+		return unfinished
+	}
+	return fmt.Sprintf("%s Its plan has %s (%s) after that.", unfinished, plural(j.Later.Moves, "more move"), byteSize(j.Later.Bytes))
+}
+
+// balancerStatus takes the number of moving partitions that the viewer may describe.
+func (r *request) balancerStatus(moving int) (status *balancer.Status, summary, tone string) {
 	if r.cluster.Leader < 0 {
 		return nil, "The state of continuous balancing is unknown: there is no active controller.", "warn"
 	}
@@ -112,8 +136,10 @@ func (r *request) balancerStatus() (status *balancer.Status, summary, tone strin
 	}
 	progress := fmt.Sprintf("%s running, %s planned (%s)", plural(s.Running, "move"), number(s.Planned), byteSize(s.PlannedBytes))
 	switch {
+	case !s.Enabled && moving > 0:
+		return &s, "An operator is moving " + plural(moving, "partition") + ". Continuous balancing is off.", "accent"
 	case !s.Enabled && len(r.census().Reassigning) > 0:
-		return &s, "An operator is moving " + plural(len(r.census().Reassigning), "partition") + ". Continuous balancing is off.", "accent"
+		return &s, "An operator is moving partitions that you may not describe. Continuous balancing is off.", "accent"
 	case !s.Enabled:
 		return &s, "Continuous balancing is off. Set ottla.balancer.enable=true, or run ottla rebalance.", "plain"
 	case !s.Active:

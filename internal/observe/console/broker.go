@@ -58,7 +58,7 @@ var (
 	fetcherList = list[fetcherRow]{name: "fetchers", by: "leader", columns: order.Columns[fetcherRow]{
 		order.Name("leader", func(f *fetcherRow) int32 { return f.Leader }),
 		order.Quantity("partitions", func(f *fetcherRow) int { return f.Partitions }),
-		order.Amount("lag", func(f *fetcherRow) amount.Count { return f.Lag }),
+		order.Lag("lag", func(f *fetcherRow) amount.Count { return f.Lag }),
 		order.Amount("rate", func(f *fetcherRow) amount.Count { return f.Rate }),
 	}}
 )

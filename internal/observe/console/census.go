@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 )
@@ -34,12 +35,33 @@ func (r *request) census() *diagnosis.Census {
 	return c.last
 }
 
+// describable counts the topics that the viewer may describe, and their partitions.
+func (r *request) describable() (topics int, partitions diagnosis.Counts) {
+	census := r.census()
+	if r.node.Node().Authorizer() == nil {
+		return r.img.Topics.Len(), census.Counts
+	}
+	for t := range r.img.Topics.All() {
+		if !r.mayTopic(acl.Describe, t.Name) {
+			continue
+		}
+		unhealthy := valueOr(census.Topics[t.Name])
+		topics++
+		partitions.Partitions += len(t.Partitions)
+		partitions.Offline += unhealthy.Offline
+		partitions.Unwritable += unhealthy.Unwritable
+		partitions.UnderMinISR += unhealthy.UnderMinISR
+		partitions.UnderReplicated += unhealthy.UnderReplicated
+	}
+	return topics, partitions
+}
+
 func (r *request) minISRRule() explain.MinISR {
 	return explain.MinISR{Of: r.minISR, CountingAdded: r.cluster.uninspectable}
 }
 
 func (r *request) minISR(topic string) int {
-	return r.img.Configs.Topic(r.node.Node().Config(), topic).Int("min.insync.replicas")
+	return r.node.MinISR(r.img, topic)
 }
 
 // valueOr returns the zero value for nil.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -23,7 +24,9 @@ type chart struct {
 type series struct {
 	Name   string
 	Values []amount.Of[float64]
-	Class  string `json:"-"`
+	// Now is the present value, from the same source as the rest of the page. It is nil if only the samples have one.
+	Now   *amount.Of[float64] `json:",omitempty"`
+	Class string              `json:"-"`
 
 	chart *chart
 }
@@ -41,6 +44,17 @@ func (c *chart) add(name, class string, intervals []samples.Joined, value func(s
 	}
 	c.Series = append(c.Series, s)
 	return c
+}
+
+// endWith gives the series that was added last its present value.
+func (c *chart) endWith(now amount.Of[float64]) { c.Series[len(c.Series)-1].Now = &now }
+
+// Period says what the figures above the chart stand for.
+func (c *chart) Period() string {
+	if c.Series[0].Now != nil {
+		return "now"
+	}
+	return "last 10 s"
 }
 
 // roundUp returns a round number that has a round half.
@@ -62,8 +76,8 @@ func (c *chart) Ticks() []tick {
 	return []tick{{"0%", c.format(c.Top)}, {"50%", c.format(c.Top / 2)}, {"100%", "0"}}
 }
 
-// Latest is the value of the last interval.
-func (s series) Latest() string { return s.text(s.Values[len(s.Values)-1]) }
+// Latest is the present value, or else that of the last interval.
+func (s series) Latest() string { return s.text(*cmp.Or(s.Now, &s.Values[len(s.Values)-1])) }
 
 func (s series) text(v amount.Of[float64]) string {
 	if !v.IsKnown() {

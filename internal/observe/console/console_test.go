@@ -103,8 +103,23 @@ func TestAReturningVoterIsNoPartOfTheNextElection(t *testing.T) {
 		3: {steps: []raft.Step{step(12_021, 2, "Follower", 2), step(21_010, 2, "Prospective", 2), step(21_025, 3, "Leader", 3)}},
 	}}
 	all, _ := s.elections(0, 3)
-	if all[0].Title != "Controller 3 elected in 25 ms" || all[2].Title != "Controller 2 elected in 20 ms" {
+	if all[0].Title != "Controller 3 elected in 25 ms" || all[1].Title != "Controller 2 remained the leader" || all[2].Title != "Controller 2 elected in 20 ms" {
 		t.Errorf("the newest cards are %q, %q and %q", all[0].Title, all[1].Title, all[2].Title)
+	}
+}
+
+func TestATimeWithoutAQuorumIsOneCard(t *testing.T) {
+	steps := []raft.Step{{Epoch: 1, State: "Follower", Leader: 2}}
+	for i := range int64(35) {
+		at := (10 + 2*i) * 1e6
+		steps = append(steps, raft.Step{Time: at, Epoch: 1, State: "Prospective", Leader: 2}, raft.Step{Time: at + 1000, Epoch: 1, State: "Follower", Leader: 2})
+	}
+	s := &snapshot{Voters: []int32{1, 2, 3}, Epoch: 1, history: map[int32]history{1: {steps: steps}}}
+	for leader, want := range map[int32]string{raft.NoNode: "No new leader", 2: "Controller 2 remained the leader"} {
+		s.Leader = leader
+		if all, _ := s.elections(0, 50); len(all) != 2 || all[0].Title != want {
+			t.Errorf("%d cards, of which the newest says %q, want %q", len(all), all[0].Title, want)
+		}
 	}
 }
 
@@ -120,12 +135,40 @@ func TestChartLeavesGaps(t *testing.T) {
 	}
 }
 
-func TestParseMoment(t *testing.T) {
-	now := time.Date(2026, 3, 1, 12, 4, 0, 0, time.UTC)
-	at := moment{now.UnixMilli(), true}
-	for text, want := range map[string]moment{"1,204": {1204, false}, "12:04": at, "12:04:00.000": at, "2026-03-01 12:04": at, "2026-03-01T13:04:00+01:00": at} {
-		if got, err := parseMoment(text, now); err != nil || *got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
+func TestATimeStandsForItsSmallestUnit(t *testing.T) {
+	at := time.Date(2026, 3, 1, 12, 4, 0, 0, time.UTC)
+	now := at.Add(15 * time.Minute)
+	for length, texts := range map[time.Duration][]string{
+		time.Minute:      {"12:04", "13:04+01:00", "2026-03-01 12:04", "2026-03-01T12:04", "2026-03-01t12:04z", "2026-03-01T13:04+01:00", "20260301T1204Z", "2026-03-01 12:04 UTC"},
+		time.Second:      {"12:04:00", "2026-03-01T12:04:00", "2026-03-01 13:04:00 +0100 CET", "20260301T120400", "1772366640"},
+		time.Millisecond: {"12:04:00.000", "2026-03-01T12:04:00.000Z", "1772366640000", "15m", "15m ago", "PT15M"},
+	} {
+		for _, text := range texts {
+			if got, ok := parsePeriod(text, now); !ok || got != (period{at.UnixMilli(), at.Add(length).UnixMilli() - 1}) {
+				t.Errorf("%s: %v, %v", text, got, ok)
+			}
+		}
+	}
+	if got, _ := parsePeriod("2026-03-01", now); got.lastMs != at.Truncate(24*time.Hour).AddDate(0, 0, 1).UnixMilli()-1 {
+		t.Errorf("a day is %v", got)
+	}
+	for _, text := range []string{"0", "5000", "1204", "202603011204", "25:00", "yesterday"} {
+		if got, ok := parsePeriod(text, now); ok {
+			t.Errorf("%s: %v", text, got)
+		}
+	}
+}
+
+func TestANumberWithinTheMetadataLogIsAnOffset(t *testing.T) {
+	for _, c := range []struct {
+		text   string
+		logEnd int64
+		want   logBound
+	}{
+		{"1,204", 10, logBound{1204, false}}, {"1772366640", 1772366640, logBound{1772366640, false}}, {"1772366640", 1772366639, logBound{1772366640000, true}},
+	} {
+		if got, _, err := parseLogBound(c.text, c.logEnd, time.Time{}); err != nil || *got != c.want {
+			t.Errorf("%v: %v, %v", c, got, err)
 		}
 	}
 }

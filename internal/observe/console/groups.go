@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -19,11 +20,7 @@ var (
 	memberList     = list[inspect.Member]{name: "members", columns: inspect.MemberColumns, by: "client"}
 )
 
-type groupListing struct {
-	listing[inspect.ListedGroup]
-	// Troubles has the state of each listed group that the page of problems has.
-	Troubles map[string]string `json:",omitempty"`
-}
+type groupListing = listing[inspect.ListedGroup]
 
 func (r *request) groups() page {
 	l := r.listGroups(groupList, inspect.Filter{Search: r.query.Get("q")})
@@ -31,15 +28,25 @@ func (r *request) groups() page {
 }
 
 func (r *request) listGroups(l list[inspect.ListedGroup], f inspect.Filter) groupListing {
-	out := groupListing{l.gather(r, inspect.Groups, f, r.unfencedBrokers(), group.OffsetsTopic), map[string]string{}}
+	f.Troubles = map[string]string{}
 	for _, g := range r.judge(false /* withHistory */).survey.Groups {
-		for _, row := range out.Entries {
-			if row.ID == g.ID && troubleOf(g) != "" {
-				out.Troubles[g.ID], _, _ = strings.Cut(troubleOf(g), " for ") // the group's page names the member or the transaction
-			}
+		if f.Of.Topic != "" {
+			g = withinTopic(g, f.Of.Topic)
 		}
+		f.Troubles[g.ID], _, _ = strings.Cut(troubleOf(g), " for ") // the group's page names the member or the transaction
 	}
-	return out
+	return l.gather(r, inspect.Groups, f, r.unfencedBrokers(), group.OffsetsTopic)
+}
+
+// withinTopic leaves out what a group has in other topics. It changes nothing that g shares with others.
+func withinTopic(g condition.GroupProgress, topic string) condition.GroupProgress {
+	g.Backlogs = slices.DeleteFunc(slices.Clone(g.Backlogs), func(b condition.Backlog) bool { return b.Topic != topic })
+	if g.Queue != nil {
+		queue := *g.Queue
+		queue.Holds = slices.DeleteFunc(slices.Clone(queue.Holds), func(h condition.Hold) bool { return h.Topic != topic })
+		g.Queue = &queue
+	}
+	return g
 }
 
 // troubleOf returns a group's state in the words of the page of problems, or "" if that page has no reason to list it.
@@ -101,6 +108,15 @@ func (p *groupPage) setGroup(r *request, g *inspect.GroupDetail) {
 		p.MemberPager.Total = p.MemberPager.Total.PartialIf(true)
 		p.Gaps = append(p.Gaps, "The members are hidden: "+r.viewer.Principal+" needs Describe on all topics of the group.")
 	}
+	var offline []string
+	for _, o := range g.Offsets {
+		if state := r.img.Topics.Partition(o.Topic, o.Partition); state != nil && !state.HasLeader() {
+			offline = append(offline, o.TopicPartition.String())
+		}
+	}
+	if offline != nil {
+		p.Gaps = append(p.Gaps, "The group cannot read "+strings.Join(offline, ", ")+", and its lag there is unknown, because there is no leader.")
+	}
 	if g.Progress == nil {
 		p.Gaps = append(p.Gaps, "Not checked: whether the group is stuck.")
 		return
@@ -108,13 +124,19 @@ func (p *groupPage) setGroup(r *request, g *inspect.GroupDetail) {
 	p.Trouble = troubleOf(*g.Progress)
 	if p.Trouble != "" {
 		worst := *g.Progress
+		worst.Lag = g.Lag.Value() // the same figure as beside the banner
+		worst.IsLagPartial = !g.Lag.IsExact()
 		worst.Backlogs = worst.Backlogs[:min(len(worst.Backlogs), 1)] // the table has the others
 		if worst.Queue != nil {
 			queue := *worst.Queue
 			queue.Holds = queue.Holds[:min(len(queue.Holds), 1)]
 			worst.Queue = &queue
 		}
-		p.Evidence = sentences(diagnosis.GroupHistory(worst))
+		lines := diagnosis.GroupHistory(worst)
+		if r.access.MayCluster(acl.Describe) {
+			lines = append(r.judge(false /* withHistory */).survey.RefusalHistory(worst), lines...)
+		}
+		p.Evidence = sentences(lines)
 	}
 }
 

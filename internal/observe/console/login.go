@@ -89,10 +89,28 @@ func (c *Console) authenticate(n *node.Node, r *http.Request) (user string, err 
 	c.logins.mu.Lock()
 	s, ok := c.logins.sessions[cookie.Value]
 	c.logins.mu.Unlock()
-	if !ok || time.Now().After(s.expires) || !s.valid(n) {
-		return "", errNoLogin
+	switch {
+	case !ok:
+		return "", endedSession("the node no longer knows it, as after a restart")
+	case time.Now().After(s.expires):
+		return "", endedSession("it is 12 hours old")
+	case !s.valid(n):
+		return "", endedSession("your user was removed, or its password has changed")
 	}
 	return s.user, nil
+}
+
+// endedSession says why a browser's session is no longer valid.
+type endedSession string
+
+func (e endedSession) Error() string { return "your session has ended, because " + string(e) }
+
+// whyLoggedOut returns "" for a visitor who has had no session.
+func whyLoggedOut(err error) string {
+	if errors.As(err, new(endedSession)) {
+		return sentence(err.Error())
+	}
+	return ""
 }
 
 // checkPassword returns errNoLogin for a wrong password, and errBusy or errNoUsers for one that it did not check.

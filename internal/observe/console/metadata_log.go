@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
@@ -57,15 +58,14 @@ func appendRow(rows []logRow, e *logEntry) []logRow {
 func (r *request) metadataLog() page {
 	get := func(key string) string { return strings.TrimSpace(r.query.Get(key)) }
 	f := logFilter{get("type"), get("topic"), get("broker"), get("from"), get("to")}
-	from, fromErr := parseMoment(f.From, time.Now())
-	to, toErr := parseMoment(f.To, time.Now())
-	to = to.through(f.To)
+	q := r.node.Node().Quorum()
+	from, _, fromErr := parseLogBound(f.From, q.LogEndOffset(), time.Now())
+	_, to, toErr := parseLogBound(f.To, q.LogEndOffset(), time.Now())
 	broker, err := parseBroker(f.Broker)
 	if err := cmp.Or(fromErr, toErr, err); err != nil {
 		p := logPage{Filter: f, Error: sentence(err.Error())}
 		return page{Title: "Metadata log", template: "metadata-log", data: p, Still: true, status: http.StatusBadRequest}
 	}
-	q := r.node.Node().Quorum()
 	p := logPage{Filter: f, HighWatermark: q.HighWatermark(), LogEnd: q.LogEndOffset()}
 	found, err := readLog(r, func(q *raft.Quorum) (logRange, error) { return r.readRange(q, to, p.LogEnd) })
 	if p.LogStart = found.logStart; err != nil {
@@ -103,7 +103,7 @@ type logRange struct {
 }
 
 // readRange reads one window up to a moment. Without one it returns the journal and what follows it.
-func (r *request) readRange(q *raft.Quorum, to *moment, logEnd int64) (out logRange, err error) {
+func (r *request) readRange(q *raft.Quorum, to *logBound, logEnd int64) (out logRange, err error) {
 	if out.logStart = q.LogStartOffset(); to != nil {
 		end := to.end(q, out.logStart, logEnd)
 		out.entries, err = readEntries(q, max(end-window, out.logStart), end, image.Empty, r.img)
@@ -123,8 +123,11 @@ func (r *request) readRange(q *raft.Quorum, to *moment, logEnd int64) (out logRa
 // selectRows fills a page with the newest matches, and counts all matches by type.
 func (r *request) selectRows(p *logPage, entries []*logEntry, broker int32) {
 	counts := map[string]int{}
+	if p.Filter.Type != "" {
+		counts[p.Filter.Type] = 0 // its chip shows the filter, also if nothing matches
+	}
 	for _, e := range slices.Backward(entries) {
-		if !strings.Contains(e.topic, p.Filter.Topic) || broker >= 0 && !e.concerns(r.img, broker) || !r.maySee(e) {
+		if !inspect.NameMatches(e.topic, p.Filter.Topic) || (broker >= 0 && !e.concerns(r.img, broker)) || !r.maySee(e) {
 			continue
 		}
 		kind, committed := e.kind(), e.offset < p.HighWatermark
@@ -146,36 +149,26 @@ func (r *request) selectRows(p *logPage, entries []*logEntry, broker int32) {
 	p.Kinds = slices.Insert(p.Kinds, 0, all)
 }
 
-// moment is an offset, or a time in milliseconds since 1970.
-type moment struct {
+// logBound is an offset, or a time in milliseconds since 1970.
+type logBound struct {
 	value  int64
 	isTime bool
 }
 
-// parseMoment returns nil for empty text. Times are UTC, and one without a date is today's.
-func parseMoment(text string, now time.Time) (*moment, error) {
+// parseLogBound returns the first and the last moment that a text stands for, or nil for empty text. A number is an offset, unless it
+// lies beyond the log's end and is a Unix time.
+func parseLogBound(text string, logEnd int64, now time.Time) (first, last *logBound, _ error) {
 	if text == "" {
-		return nil, nil
+		return nil, nil, nil
 	}
-	if offset, err := parseOffset(text); err == nil {
-		return &moment{value: offset}, nil
+	period, isTime := parsePeriod(text, now)
+	if offset, err := parseOffset(text); err == nil && (offset <= logEnd || !isTime) {
+		return &logBound{value: offset}, &logBound{value: offset}, nil
 	}
-	for _, full := range []string{text, now.UTC().Format(time.DateOnly) + " " + text} {
-		for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-			if t, err := time.Parse(layout, full); err == nil {
-				return &moment{t.UnixMilli(), true}, nil
-			}
-		}
+	if !isTime {
+		return nil, nil, fmt.Errorf("%.50q is neither an offset nor a time; for a time, write %s", text, timeSpellings)
 	}
-	return nil, fmt.Errorf("%.50q is neither an offset nor a time such as 12:04 or 2026-03-01 12:04:30", text)
-}
-
-// through returns the last millisecond of a time that was parsed from text. It returns an offset, or nil, as it is.
-func (m *moment) through(text string) *moment {
-	if m == nil || !m.isTime {
-		return m
-	}
-	return &moment{m.value + precisionOf(text).Milliseconds() - 1, true}
+	return &logBound{period.firstMs, true}, &logBound{period.lastMs, true}, nil
 }
 
 // parseOffset also reads offsets as the pages print them.
@@ -184,12 +177,12 @@ func parseOffset(text string) (int64, error) {
 	return int64(n), err
 }
 
-func (m *moment) after(e *logEntry) bool {
+func (m *logBound) after(e *logEntry) bool {
 	return m != nil && (m.isTime && m.value > e.time || !m.isTime && m.value > e.offset)
 }
 
 // end is the first offset after the moment.
-func (m *moment) end(q *raft.Quorum, low, high int64) int64 {
+func (m *logBound) end(q *raft.Quorum, low, high int64) int64 {
 	if !m.isTime {
 		return min(m.value+1, high)
 	}
@@ -219,7 +212,7 @@ func (r *request) events() (all []event) {
 	routine := []string{noOp, "Partition", "ProducerIds", "BeginTransaction", "EndTransaction", "KRaftVersion"}
 	for _, e := range slices.Backward(r.recent()) {
 		switch kind, n := e.kind(), len(all); {
-		case slices.Contains(routine, kind) || !r.maySee(e):
+		case slices.Contains(routine, kind) || explain.IsBookkeeping(e.record) || !r.maySee(e):
 		case n > 0 && all[n-1].Kind == kind && all[n-1].Time-e.time < 1000 && slices.Contains([]string{"PartitionChange", "Config", "FeatureLevel"}, kind):
 			all[n-1].More++
 		case n == shown:

@@ -1,21 +1,15 @@
 package console
 
-import (
-	"slices"
-
-	"github.com/ottla-io/ottla/internal/metadata/acl"
-	"github.com/ottla-io/ottla/internal/observe/diagnosis"
-)
+import "github.com/ottla-io/ottla/internal/metadata/acl"
 
 type overviewPage struct {
 	verdict
 	// Notes counts the further findings, which only the page of problems shows.
-	Notes               int
-	Leader, Epoch       int32
-	Brokers, Up, Topics int
-	Partitions          diagnosis.Counts
-	LastHour            *lastHour
-	Events              []event
+	Notes         int
+	Leader, Epoch int32
+	Brokers, Up   int
+	LastHour      *lastHour
+	Events        []event
 }
 
 // home sends a user who may not describe the cluster to the topics.
@@ -28,12 +22,14 @@ func (r *request) home() page {
 
 func (r *request) overview() page {
 	s := r.cluster
-	all := r.verdict(true /* withHistory */)
+	all := r.verdict()
 	o := overviewPage{
 		verdict: all, Leader: s.Leader, Epoch: s.Epoch, Events: r.events(),
-		Brokers: len(slices.Collect(r.img.Cluster.Brokers())), Up: len(slices.DeleteFunc(r.unfencedBrokers(), s.silent)),
-		Topics: r.img.Topics.Len(), Partitions: r.census().Counts,
 		LastHour: r.clusterHour(),
+	}
+	if counts := r.judge(true /* withHistory */).Brokers; counts != nil {
+		o.Brokers = counts.Total
+		o.Up = counts.Serving
 	}
 	o.Problems = serious(all.Problems)
 	o.Notes = len(all.Problems) - len(o.Problems)

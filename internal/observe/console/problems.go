@@ -19,6 +19,10 @@ type verdict struct {
 	Problems       []problem
 	Releases       string
 	NotChecked     []string
+	// Topics and Partitions count those that the viewer may describe. Hidden says so if there are others.
+	Topics     int
+	Partitions diagnosis.Counts
+	Hidden     string `json:",omitempty"`
 }
 
 // problem is a finding as the pages show it. Tone is bad, warn or plain.
@@ -48,6 +52,16 @@ func serious(all []problem) []problem {
 	return slices.DeleteFunc(slices.Clone(all), func(p problem) bool { return p.Tone == "plain" })
 }
 
+// countSerious is the number of problems for the menu of every page.
+func (r *request) countSerious() (count int) {
+	for _, f := range r.judge(false /* withHistory */).Findings {
+		if toneOf(f) != "plain" {
+			count++
+		}
+	}
+	return count
+}
+
 // judgement is a request's survey, with the verdict on it.
 type judgement struct {
 	survey *survey.Survey
@@ -69,9 +83,18 @@ func (r *request) judge(withHistory bool) *judgement {
 	return r.judgement
 }
 
-func (r *request) verdict(withHistory bool) verdict {
-	j := r.judge(withHistory)
+func (r *request) verdict() verdict {
+	j := *r.judge(true /* withHistory */)
+	topics, partitions := r.describable()
+	if j.Partitions != nil {
+		j.Partitions = &partitions
+	}
 	v := verdict{Status: j.Status, Tone: "warn", Headline: j.Headline(), Releases: j.survey.Releases().String(), NotChecked: j.survey.NotChecked}
+	v.Topics = topics
+	v.Partitions = partitions
+	if topics < r.img.Topics.Len() {
+		v.Hidden = "The counts of topics and partitions leave out those that you may not describe. The findings and the charts include them."
+	}
 	for _, f := range j.Findings {
 		v.Problems = append(v.Problems, r.problemOf(f))
 	}
@@ -124,7 +147,7 @@ func (r *request) remedyCommand(args []string) string {
 	if args == nil {
 		return ""
 	}
-	return diagnosis.CommandLine(slices.Concat(args, []string{"--bootstrap-server", r.brokerAddress()})...)
+	return diagnosis.CommandLine(slices.Concat(args, r.connectionFlags())...)
 }
 
 // nameOf identifies a finding that has partitions, as in "disk_full-3".
@@ -170,7 +193,7 @@ type problemsPage struct {
 }
 
 func (r *request) problemsPage() page {
-	return page{Title: "Problems", template: "problems", data: problemsPage{r.verdict(true /* withHistory */), r.groupsBehind()}, Command: r.command("health")}
+	return page{Title: "Problems", template: "problems", data: problemsPage{r.verdict(), r.groupsBehind()}, Command: r.command("health")}
 }
 
 type affectedPage struct {

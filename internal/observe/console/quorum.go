@@ -38,7 +38,7 @@ var quorumList = list[quorumMember]{name: "members", by: "node", columns: order.
 		return cmp.Or(-cmp.Compare(a.Role(), b.Role()), cmp.Compare(a.ID, b.ID))
 	}),
 	order.Name("state", func(m *quorumMember) string { return cmp.Or(m.Trouble, m.State) }),
-	order.Amount("lag", func(m *quorumMember) amount.Count { return m.Lag }),
+	order.Lag("lag", func(m *quorumMember) amount.Count { return m.Lag }),
 	order.Amount("epoch", func(m *quorumMember) amount.Count { return m.Epoch }),
 	order.Quantity("voted", func(m *quorumMember) int32 { return *cmp.Or(m.Voted, new(int32(-1))) }),
 	order.Amount("end", func(m *quorumMember) amount.Count { return m.LogEnd }),

@@ -21,7 +21,9 @@ type recordPage struct {
 	Key, Value content
 	Headers    []recordHeader
 	Readers    listing[inspect.Reader]
-	Views      []menuItem `json:"-"`
+	// Line downloads what console-consumer --json prints. That tool prints no control record.
+	Line  string     `json:",omitempty"`
+	Views []menuItem `json:"-"`
 }
 
 var readerList = list[inspect.Reader]{name: "readers", columns: inspect.ReaderColumns, by: "group"}
@@ -68,6 +70,9 @@ func (r *request) record(leader int32, at inspect.Place) (page, error) {
 	}
 	base := recordURL(at.Topic, at.Partition, at.Offset)
 	p := recordPage{Place: at, Facts: d.Facts, Key: newContent(d.Key, chosen, base+"/key"), Value: newContent(d.Value, chosen, base+"/value")}
+	if d.Control == "" {
+		p.Line = base + "/line"
+	}
 	headerView := viewText
 	if chosen == viewHex {
 		headerView = viewHex

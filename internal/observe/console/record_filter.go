@@ -49,11 +49,11 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 		}
 		before = offset + 1
 	case f.Time != "":
-		at, err := parseMoment(f.Time, time.Now())
-		if err != nil {
-			return s, fmt.Errorf("the time %.50q is invalid; write 12:04, 2026-03-01 12:04:30, RFC 3339 (in a URL, + is %%2B) or milliseconds since 1970", f.Time)
+		at, ok := parsePeriod(f.Time, time.Now())
+		if !ok {
+			return s, fmt.Errorf("the time %.50q is invalid; write %s", f.Time, timeSpellings)
 		}
-		s.UntilMs = at.through(f.Time).value
+		s.UntilMs = at.lastMs
 	}
 	first, count, err := f.partitions(t)
 	if err != nil {
@@ -66,19 +66,6 @@ func (f recordFilter) scan(t *image.Topic) (search.Scan, error) {
 		err = applyCursor(f.Cursor, s.Positions)
 	}
 	return s, err
-}
-
-// precisionOf returns the smallest unit of a valid time. "Up to 12:04" includes all of that minute.
-func precisionOf(text string) time.Duration {
-	switch colons := strings.Count(text, ":"); {
-	case strings.ContainsAny(text, ".,"):
-		return time.Millisecond
-	case colons == 0:
-		return 24 * time.Hour
-	case colons == 1:
-		return time.Minute
-	}
-	return time.Second
 }
 
 func badOffset(text string) error {

@@ -74,6 +74,7 @@ func (r *request) recordList(t *image.Topic) page {
 		return out
 	}
 	if f.Time != "" {
+		r.pinTime(s.UntilMs)
 		p.note(time.UnixMilli(s.UntilMs).UTC().Format("Up to 2006-01-02 15:04:05.000 UTC."))
 	}
 	if s.IsLate {
@@ -108,6 +109,14 @@ func (r *request) recordList(t *image.Topic) page {
 		out.Command = r.consumeCommand(t.Name, only.Partition, from)
 	}
 	return out
+}
+
+// pinTime makes the page's links continue from the same time, also if that was typed as "15m" or as today's "12:04".
+func (r *request) pinTime(ms int64) {
+	q, pinned := r.http.URL.Query(), *r.http.URL
+	q.Set("time", time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000"))
+	pinned.RawQuery = q.Encode()
+	r.http.URL = &pinned
 }
 
 // startsOf returns the positions from which a scan of the newest records has started.

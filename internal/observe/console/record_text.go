@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,8 +14,9 @@ import (
 )
 
 const (
-	maxHexBytes    = 64 << 10
-	maxIndentBytes = 2 << 20 // of white space
+	maxColouredBytes = 128 << 10
+	maxHexBytes      = 64 << 10
+	maxIndentBytes   = 2 << 20 // of white space
 )
 
 // view is how a record's bytes are shown.
@@ -65,6 +67,36 @@ type content struct {
 	Shown, Size int64
 	Null        bool
 	Download    string `json:",omitempty"`
+}
+
+// token is a run of a content's text. Class is empty for punctuation and white space.
+type token struct{ Class, Text string }
+
+// jsonToken matches a string, a number or a literal. Its groups are the string, the colon that makes it a name, and the number.
+var jsonToken = regexp.MustCompile(`("(?:[^"\\]|\\.)*")(:?)|(-?\d[\d.eE+-]*)|true|false|null`)
+
+// Tokens splits JSON for its colours. Any other text is one token, and so is JSON that would make a browser slow.
+func (c content) Tokens() (all []token) {
+	if c.View != viewJSON || len(c.Text) > maxColouredBytes {
+		return []token{{Text: c.Text}}
+	}
+	done := 0
+	for _, at := range jsonToken.FindAllStringSubmatchIndex(c.Text, -1) {
+		class, end := "literal", at[1]
+		matched := func(group int) bool { return at[2*group+1] > at[2*group] }
+		switch {
+		case matched(2):
+			class = "name"
+			end = at[3]
+		case matched(1):
+			class = "string"
+		case matched(3):
+			class = "number"
+		}
+		all = append(all, token{Text: c.Text[done:at[0]]}, token{class, c.Text[at[0]:end]})
+		done = end
+	}
+	return append(all, token{Text: c.Text[done:]})
 }
 
 func newContent(e search.Excerpt, chosen view, url string) content {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/observe/search"
@@ -21,5 +22,25 @@ func TestEscapedJSONIsReadable(t *testing.T) {
 	}
 	if l := newLine(e, `\u00fcl`); l.Text != stored {
 		t.Errorf("a search for the escape shows %+v", l)
+	}
+}
+
+func TestJSONKeepsItsTextInColours(t *testing.T) {
+	text := `{"a\":":["x:1",-1.5e+3,true,null,"\\"],"":{}}`
+	c := newContent(search.Excerpt{Bytes: []byte(text), Size: len(text)}, viewAuto, "")
+	var whole, classes string
+	for _, token := range c.Tokens() {
+		whole += token.Text
+		if token.Class != "" {
+			classes += token.Class + "=" + token.Text + " "
+		}
+	}
+	if want := `name="a\":" string="x:1" number=-1.5e+3 literal=true literal=null string="\\" name="" `; whole != c.Text || classes != want {
+		t.Errorf("the tokens are %s, of %s", classes, whole)
+	}
+	for size, want := range map[int]int{maxColouredBytes: 3, maxColouredBytes + 1: 1} {
+		if got := len((content{View: viewJSON, Text: strings.Repeat("1", size)}).Tokens()); got != want {
+			t.Errorf("%d bytes have %d tokens", size, got)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	durations "github.com/ottla-io/ottla/internal/duration"
 	quantity "github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/metadata/acl"
 	"github.com/ottla-io/ottla/internal/observe/explain"
@@ -28,7 +29,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"num": number[int64], "count": number[int], "plural": plural, "bytes": byteSize, "byteRate": byteRate, "duration": duration,
 		"ids": explain.IDs, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
 		"numOf": amountHTML(number[int64]), "bytesOf": amountHTML(byteSize), "rateOf": amountHTML(bytesPerSecond), "timeOf": timeOf,
-		"tone": tone, "paragraphs": paragraphs,
+		"millis": millis, "host": host, "source": sourceText, "inUnits": inUnits, "tone": tone, "paragraphs": paragraphs,
 	}).ParseFS(assets, "templates/*.html"))
 })
 
@@ -101,7 +102,7 @@ func (r *request) menu(p page) (items []menuItem) {
 	if operator {
 		add("Overview", "/", "o")
 		add("Problems", "/problems", "p")
-		items[1].Count = len(serious(r.verdict(false /* withHistory */).Problems))
+		items[1].Count = r.countSerious()
 		add("Quorum", "/quorum", "q")
 		add("Metadata log", "/metadata-log", "m")
 		add("Brokers", "/brokers", "b")
@@ -183,6 +184,11 @@ func duration(d time.Duration) string {
 	}
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
+
+func millis(ms int32) string { return duration(durations.Millis(ms)) }
+
+// host drops the slash that Kafka's protocol has in front of a member's address.
+func host(address string) string { return strings.TrimPrefix(address, "/") }
 
 // ago, clock and date take milliseconds since 1970.
 func ago(ms int64) string {

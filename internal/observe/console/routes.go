@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -148,7 +149,7 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 		w.Header().Set("WWW-Authenticate", `Basic realm="Ottla", charset="UTF-8"`)
 		http.Error(w, "A user name and password are required.", http.StatusUnauthorized)
 	case err != nil:
-		c.askToLogIn(w, loginForm{Next: hr.URL.RequestURI()})
+		c.askToLogIn(w, loginForm{Next: hr.URL.RequestURI(), Failure: whyLoggedOut(err)})
 	case r.isLabCall():
 		c.send(w, r.labCall())
 	case !acquire(r.ctx, r.slots()):
@@ -292,14 +293,24 @@ func (r *request) without(keys ...string) string {
 
 // command is a tool's command line, with a broker of this cluster after the tool's name.
 func (r *request) command(tool string, args ...string) string {
-	return strings.Join(append([]string{"ottla", tool, "--bootstrap-server", r.brokerAddress()}, args...), " ")
+	return strings.Join(slices.Concat([]string{"ottla", tool}, r.connectionFlags(), args), " ")
 }
 
-func (r *request) brokerAddress() string {
+// connectionFlags lead a tool to a broker that is not fenced. The user has to supply the file that a secured listener needs.
+func (r *request) connectionFlags() []string {
+	address, isSecured := "HOST:PORT", false
 	for b := range r.img.Cluster.Brokers() {
-		if len(b.Endpoints) > 0 && !b.Fenced {
-			return b.Endpoints[0].Address()
+		if len(b.Endpoints) == 0 {
+			continue
+		}
+		isSecured = b.Endpoints[0].SecurityProtocol != 0
+		if !b.Fenced {
+			address = b.Endpoints[0].Address()
+			break
 		}
 	}
-	return "HOST:PORT"
+	if isSecured {
+		return []string{"--bootstrap-server", address, "--command-config", "client.properties"}
+	}
+	return []string{"--bootstrap-server", address}
 }

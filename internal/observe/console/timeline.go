@@ -101,7 +101,39 @@ func splitRuns(steps []voterStep) (runs []run) {
 			}
 		}
 	}
-	return runs
+	return joinFailures(steps, runs)
+}
+
+// joinFailures makes one run of those that follow each other closely and elect nobody. A voter without a majority asks for
+// pre-votes and returns to its last leader, again and again.
+func joinFailures(steps []voterStep, runs []run) (joined []run) {
+	for _, r := range runs {
+		n := len(joined)
+		if n > 0 && joined[n-1].win < 0 && r.win < 0 && steps[r.from].since(steps[r.from-1]) <= pauseWithoutWin {
+			joined[n-1].to = r.to
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}
+
+// lastingLeader returns the voter that has led an epoch until after a run, or raft.NoNode.
+func (s *snapshot) lastingLeader(steps []voterStep, r run, epoch int32) int32 {
+	if s.Epoch == epoch && s.Leader != raft.NoNode {
+		return s.Leader
+	}
+	for _, step := range steps[r.to-1:] {
+		if step.Epoch == epoch && step.State == "Leader" {
+			return step.voter
+		}
+	}
+	for _, step := range steps[r.to:] {
+		if step.Epoch == epoch && step.State == "Resigned" && step.Reason != raft.Started {
+			return step.voter
+		}
+	}
+	return raft.NoNode
 }
 
 func (r run) endsBefore(steps []voterStep, next voterStep, won int32) bool {
@@ -143,6 +175,9 @@ func (s *snapshot) draw(steps []voterStep, r run) election {
 		if e.Epoch = max(e.Epoch, step.Epoch); step.State != "Follower" && step.Reason != raft.Started {
 			e.Title = "No new leader"
 		}
+	}
+	if leader := s.lastingLeader(steps, r, e.Epoch); leader != raft.NoNode && e.Title == "No new leader" {
+		e.Title = fmt.Sprintf("Controller %d remained the leader", leader)
 	}
 	if r.win >= 0 {
 		e.Winner = steps[r.win].Leader

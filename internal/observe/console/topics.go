@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 	"github.com/ottla-io/ottla/internal/observe/inspect"
 	"github.com/ottla-io/ottla/internal/observe/order"
+	"github.com/ottla-io/ottla/internal/observe/samples"
 )
 
 type topicsPage struct {
@@ -53,7 +54,7 @@ func (r *request) listTopics(l list[topicRow]) topicsPage {
 	p, census := topicsPage{Search: strings.TrimSpace(r.query.Get("q"))}, r.census()
 	var rows []topicRow
 	for t := range r.img.Topics.All() {
-		if strings.Contains(t.Name, p.Search) && r.mayTopic(acl.Describe, t.Name) {
+		if inspect.NameMatches(t.Name, p.Search) && r.mayTopic(acl.Describe, t.Name) {
 			rows = append(rows, newTopicRow(t, census))
 		}
 	}
@@ -106,12 +107,23 @@ func (r *request) addSizes(rows []topicRow) (missing []string) {
 	return gaps(replies)
 }
 
-// addRates gives a topic exact rates only if each unfenced broker with one of its replicas has a sample.
+// addRates gives a topic exact rates only if each unfenced broker with one of its replicas has a sample. The samples
+// also cover some seconds in which a broker that is fenced now has served.
 func (r *request) addRates(rows []topicRow) (missing []string) {
 	replies := inspect.TopicRates.AskAll(r.ctx, r.node, r.unfencedBrokers(), struct{}{})
+	var latest samples.Joined
+	for _, reply := range replies {
+		latest = append(latest, &samples.Sample{Serving: reply.Value.Serving, IsServing: reply.Value.IsServing})
+	}
+	var lacking []int32
+	for b := range r.img.Cluster.Brokers() {
+		if b.Fenced && latest.LacksBroker() {
+			lacking = append(lacking, b.ID)
+		}
+	}
 	for i := range rows {
 		var sum inspect.ByteRates
-		isPartial := false
+		isPartial := slices.ContainsFunc(lacking, func(id int32) bool { return hasReplicaOn(rows[i].topic, id) })
 		for _, reply := range replies {
 			rates := reply.Value.Topics[rows[i].Name]
 			sum.In += rates.In

@@ -218,7 +218,7 @@ var explanations = []struct {
 	{cause: wrongNode, symptoms: []Kind{Kind(condition.SharedAddress)}},
 	{cause: Kind(condition.SharedAddress), symptoms: []Kind{replicaBehind}},
 	{cause: Kind(condition.DiskFull), symptoms: []Kind{voterBehind, replicaBehind}, isSameNode: true},
-	{cause: Kind(condition.DiskStalled), symptoms: []Kind{voterBehind, replicaBehind, Kind(condition.BrokerDemoted)}, isSameNode: true},
+	{cause: Kind(condition.DiskStalled), symptoms: []Kind{voterBehind, replicaBehind, Kind(condition.BrokerDemoted), Kind(condition.BrokerReplaced)}, isSameNode: true},
 }
 
 // Diagnose applies all rules to the observation, and returns the findings, the worst first. The summary also counts those

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/observe/explain"
 )
 
@@ -22,7 +23,7 @@ var stepTexts = map[Step]struct{ result, remedy string }{
 
 // reachFindings covers the brokers, and the addresses that the user has named, to which the observer cannot get through.
 func (o *Observation) reachFindings() (all []Finding) {
-	better := o.BetterListener()
+	better, reports := o.BetterListener(), o.Reports()
 	if better != nil {
 		all = append(all, o.otherListenerFinding(better))
 	}
@@ -32,6 +33,7 @@ func (o *Observation) reachFindings() (all []Finding) {
 		case n.ID == NoNode && n.IsNamed && n.Failure != nil:
 			all = append(all, unreachableAddress(n, o.IsBlind()))
 		case n.ID == NoNode, n.IsController, o.isDown(n.ID): // other rules cover these
+		case n.Failure != nil && n.Failure.Step == Protocol && reports[n.ID].Has(condition.BrokerReplaced): // it closes connections on purpose
 		case n.Failure != nil:
 			all = append(all, o.unreachableBroker(n))
 		case better == nil: // in a container, another broker's mapped port can be this one's own

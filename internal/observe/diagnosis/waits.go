@@ -92,8 +92,9 @@ func describeWait(f *Finding, w condition.Wait) {
 }
 
 // refusalOf returns the trouble of a client that is being refused or throttled and that may be the consumer of a stuck
-// group, or nil. A fetch names no group, so the client id and the topic have to fit.
-func refusalOf(g condition.GroupProgress, ongoing []*trouble) *trouble {
+// group, or nil. A fetch names no group, so the client id and the topic have to fit. An earlier throttling counts too,
+// because a single one can hold a client for minutes.
+func refusalOf(g condition.GroupProgress, troubles []*trouble) *trouble {
 	b := g.Backlogs[0]
 	fits := func(r Refusal) bool {
 		if r.IsFromNode || r.Group != "" {
@@ -102,21 +103,43 @@ func refusalOf(g condition.GroupProgress, ongoing []*trouble) *trouble {
 		isOwner := b.Owner.Member != "" && r.Client == b.Owner.Client && r.Address == strings.TrimPrefix(b.Owner.Host, "/")
 		return isOwner && (r.Topic == "" || r.Topic == b.Topic)
 	}
-	at := slices.IndexFunc(ongoing, func(t *trouble) bool { return slices.ContainsFunc(t.rows, fits) })
+	at := slices.IndexFunc(troubles, func(t *trouble) bool {
+		return (t.isOngoing || t.first().Reason == condition.Throttled) && slices.ContainsFunc(t.rows, fits)
+	})
 	if at < 0 {
 		return nil
 	}
-	return ongoing[at]
+	return troubles[at]
+}
+
+func refusalLine(t *trouble) string {
+	title := t.title(adviceFor(t.first().Refusal))
+	return strings.ToLower(title[:1]) + title[1:]
+}
+
+// StandsStill reports whether a group that commits offsets is stuck, or reads only other partitions.
+func StandsStill(g condition.GroupProgress) bool {
+	return g.Queue == nil && len(g.Backlogs) > 0 && (g.IsStuck() || g.Backlogs[0].IsPassedOver())
+}
+
+// RefusalHistory continues GroupHistory with the refusal that can explain why a group stands still, if a node has reported one.
+func (o *Observation) RefusalHistory(g condition.GroupProgress) []string {
+	if !StandsStill(g) {
+		return nil
+	}
+	if t := refusalOf(g, o.troubles()); t != nil {
+		return []string{refusalLine(t)}
+	}
+	return nil
 }
 
 // adviseStuck offers to skip the record only if no other cause is known, and the coordinator would know of a wait.
-func adviseStuck(f *Finding, ongoing []*trouble) {
+func adviseStuck(f *Finding, troubles []*trouble) {
 	g := *f.Group
 	first := g.Backlogs[0]
 	f.Remedies = []string{"if it should have committed by now, read the log of the consumer that owns the partition"}
-	if t := refusalOf(g, ongoing); t != nil {
-		title := t.title(adviceFor(t.first().Refusal))
-		f.Evidence = append(f.Evidence, strings.ToLower(title[:1])+title[1:])
+	if t := refusalOf(g, troubles); t != nil {
+		f.Evidence = append(f.Evidence, refusalLine(t))
 		f.Remedies = []string{"first end that refusal, which has its own finding"}
 	} else if g.KnowsWaits {
 		f.Remedies = append(f.Remedies, fmt.Sprintf("if it cannot process the record at offset %d, skip that record, which the group then never gets", first.Offset))

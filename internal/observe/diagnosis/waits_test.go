@@ -56,3 +56,14 @@ func TestASkipIsOfferedOnlyWithoutAnotherCause(t *testing.T) {
 		}
 	}
 }
+
+func TestOfEarlierRefusalsOnlyAThrottlingRulesOutASkip(t *testing.T) {
+	stuck := condition.Backlog{Topic: "orders", IsStuck: true, Owner: condition.Owner{Member: "m-1", Client: "shop", Host: "/10.0.0.7"}}
+	g := condition.GroupProgress{ID: "g", KnowsWaits: true, Backlogs: []condition.Backlog{stuck}}
+	for reason, isOffered := range map[condition.Reason]bool{condition.Throttled: false, "TOPIC_AUTHORIZATION_FAILED": true} {
+		earlier := condition.Case{Reason: reason, Client: "shop", Address: "10.0.0.7"}
+		if f := groupFinding(g, []*trouble{{rows: []Refusal{{Refusal: condition.Refusal{Case: earlier}}}}}); (f.Command != nil) != isOffered {
+			t.Errorf("%s: %+v", reason, f)
+		}
+	}
+}

@@ -58,7 +58,13 @@ func TestRareStates(t *testing.T) {
 		},
 		"a slow follower": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(*metadata.PartitionRecord) {})},
-			[]string{"broker 2 is running, but is not in sync", "orders-0 was created: replicas=1,2 isr=1 leader=1"},
+			[]string{"broker 2 is running, but is not in sync", "orders-0 was created: replicas 1,2, ISR 1, leader 1"},
+		},
+		"a new leader": {
+			[]metadata.Record{broker(1, true), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Isr, r.LeaderEpoch = r.Replicas, 0 }), &metadata.PartitionChangeRecord{
+				TopicId: topic, Leader: 2, Isr: []int32{2}, LeaderRecoveryState: -1,
+			}},
+			[]string{"orders-0: leader 1 → 2, ISR 1,2 → 2, leader epoch 1"},
 		},
 		"an unregistered broker": {
 			[]metadata.Record{broker(1, false), broker(2, true), partition(func(*metadata.PartitionRecord) {}), &metadata.UnregisterBrokerRecord{BrokerId: 2, BrokerEpoch: 5}},
@@ -72,7 +78,7 @@ func TestRareStates(t *testing.T) {
 				if err := d.Replay(r); err != nil {
 					t.Fatal(err)
 				}
-				l.Entries = append(l.Entries, Entry{int64(i), time.Unix(int64(i), 0).UTC(), r})
+				l.Entries = append(l.Entries, Entry{Offset: int64(i), Time: time.Unix(int64(i), 0).UTC(), Record: r})
 			}
 			l.End = d.Apply(image.Provenance{Offset: int64(len(c.records))})
 			got := l.Partition("orders", 0).String()
@@ -82,5 +88,19 @@ func TestRareStates(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestOttlasOwnStateIsNoSetting(t *testing.T) {
+	for want, r := range map[string]metadata.ConfigRecord{
+		"ottla rebalance updated its journal":                          {ResourceType: image.ResourceClientMetrics, ResourceName: "ottla-rebalance", Name: "metrics", Value: new("v1.a.1.eJw")},
+		"the controller updated its list of moves and emptied brokers": {ResourceType: image.ResourceBroker, ResourceName: "-1", Name: "ottla.balancer.ledger"},
+		"mirror dr was deleted":                                        {ResourceType: image.ResourceBroker, ResourceName: "-2", Name: "ottla.mirror.definition.dr"},
+		"the mirroring of topic orders has a new state":                {ResourceType: image.ResourceBroker, ResourceName: "-2", Name: "ottla.mirror.topic.orders", Value: new("{}")},
+		"broker 2: log.retention.ms = 5":                               {ResourceType: image.ResourceBroker, ResourceName: "2", Name: "log.retention.ms", Value: new("5")},
+	} {
+		if got := RecordText(&r, "", nil); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Ledger is what the metadata log says.
@@ -30,8 +29,7 @@ type Ledger struct {
 type Election struct {
 	Offset int64
 	Time   time.Time
-	Epoch  int32
-	Leader int32
+	Text   string // see ControlText
 }
 
 // Entry is a record in its place.
@@ -39,6 +37,8 @@ type Entry struct {
 	Offset int64
 	Time   time.Time // when it was appended
 	Record metadata.Record
+	// Before is the state that a PartitionChangeRecord changes. Only an Explanation has it, and only if it is known.
+	Before *image.Partition
 }
 
 // Explanation is the answer.
@@ -52,7 +52,7 @@ type Explanation struct {
 	// RefusesWrites is set for a partition that takes no writes with acks=all.
 	RefusesWrites bool
 
-	names map[uuid.UUID]string
+	topic string // that the records about a topic or its partitions belong to
 }
 
 const allIsWell = " All is well."
@@ -90,7 +90,7 @@ func (x *Explanation) String() string {
 		fmt.Fprintln(&b, "  (earlier records were replaced by a snapshot)")
 	}
 	for _, e := range entries {
-		fmt.Fprintf(&b, "  offset %d  %s  %s\n", e.Offset, e.Time.Format("2006-01-02 15:04:05.000"), text(e.Record, x.names))
+		fmt.Fprintf(&b, "  offset %d  %s  %s\n", e.Offset, e.Time.Format("2006-01-02 15:04:05.000"), RecordText(e.Record, x.topic, e.Before))
 	}
 	for i, c := range x.Cures {
 		if i == 0 {
@@ -99,86 +99,6 @@ func (x *Explanation) String() string {
 		fmt.Fprintln(&b, "  - "+c.String())
 	}
 	return b.String()
-}
-
-// BrokerRecordText describes a record about a broker's registration.
-func BrokerRecordText(r metadata.Record) string {
-	if c, ok := r.(*metadata.BrokerRegistrationChangeRecord); ok && len(registrationChanges(c)) == 0 {
-		return text(r, nil) + "updated its registration"
-	}
-	return text(r, nil)
-}
-
-// text is a record in a few words.
-func text(r metadata.Record, names map[uuid.UUID]string) string {
-	switch r := r.(type) {
-	case *metadata.RegisterBrokerRecord:
-		return fmt.Sprintf("broker %d registered with epoch %d", r.BrokerId, r.BrokerEpoch)
-	case *metadata.UnregisterBrokerRecord:
-		return fmt.Sprintf("broker %d was unregistered", r.BrokerId)
-	case *metadata.FenceBrokerRecord:
-		return fmt.Sprintf("broker %d was fenced", r.Id)
-	case *metadata.UnfenceBrokerRecord:
-		return fmt.Sprintf("broker %d was unfenced", r.Id)
-	case *metadata.BrokerRegistrationChangeRecord:
-		return fmt.Sprintf("broker %d %s", r.BrokerId, strings.Join(registrationChanges(r), ", "))
-	case *metadata.TopicRecord:
-		return "topic " + r.Name + " was created"
-	case *metadata.RemoveTopicRecord:
-		return "topic " + names[r.TopicId] + " was deleted"
-	case *metadata.PartitionRecord:
-		return fmt.Sprintf("%s-%d was created: replicas=%s isr=%s leader=%d", names[r.TopicId], r.PartitionId, IDs(r.Replicas), IDs(r.Isr), r.Leader)
-	case *metadata.PartitionChangeRecord:
-		return fmt.Sprintf("%s-%d: %s", names[r.TopicId], r.PartitionId, strings.Join(partitionChanges(r), " "))
-	}
-	return strings.TrimPrefix(fmt.Sprintf("%T", r), "*metadata.")
-}
-
-func registrationChanges(r *metadata.BrokerRegistrationChangeRecord) (changes []string) {
-	switch r.Fenced {
-	case 1:
-		changes = append(changes, "was fenced")
-	case -1:
-		changes = append(changes, "was unfenced")
-	}
-	if r.InControlledShutdown == 1 {
-		changes = append(changes, "began a controlled shutdown")
-	}
-	if len(r.LogDirs) > 0 {
-		changes = append(changes, fmt.Sprintf("has %d log directories left", len(r.LogDirs)))
-	}
-	if len(r.CordonedLogDirs) > 0 {
-		changes = append(changes, fmt.Sprintf("has %d cordoned log directories", len(r.CordonedLogDirs)))
-	}
-	return changes
-}
-
-func partitionChanges(r *metadata.PartitionChangeRecord) (changes []string) {
-	if r.Leader == image.NoLeader {
-		changes = append(changes, "leader=none")
-	} else if r.Leader >= 0 {
-		changes = append(changes, fmt.Sprintf("leader=%d", r.Leader))
-	}
-	for _, list := range []struct {
-		name string
-		ids  []int32
-	}{
-		{"isr", r.Isr}, {"replicas", r.Replicas}, {"adding", r.AddingReplicas}, {"removing", r.RemovingReplicas}, {"elr", r.EligibleLeaderReplicas}, {"lastKnownElr", r.LastKnownElr},
-	} {
-		if list.ids != nil {
-			changes = append(changes, list.name+"="+IDs(list.ids))
-		}
-	}
-	switch r.LeaderRecoveryState {
-	case 0:
-		changes = append(changes, "recovered")
-	case 1:
-		changes = append(changes, "unclean")
-	}
-	if len(changes) == 0 {
-		changes = append(changes, "other log directories")
-	}
-	return changes
 }
 
 // IDs prints a list of nodes, such as "1,2" or "none".

@@ -15,14 +15,13 @@ import (
 
 // Partition explains a partition.
 func (l *Ledger) Partition(topic string, index int32) *Explanation {
-	x := &Explanation{names: map[uuid.UUID]string{}}
+	x := &Explanation{topic: topic}
 	name := fmt.Sprintf("%s-%d", topic, index)
 	t, p := l.End.Topics.ByName(topic), l.End.Topics.Partition(topic, index)
 	if p == nil {
 		l.absent(x, topic, t, name)
 		return x
 	}
-	x.names[t.ID] = topic
 	x.State = fmt.Sprintf("%s is led by broker %d, in epoch %d. Replicas: %s, in sync: %s.", name, p.Leader, p.LeaderEpoch, IDs(p.Replicas), IDs(p.ISR))
 	if p.Leader < 0 {
 		x.State = fmt.Sprintf("%s is offline: it has no leader. Replicas: %s, in sync: %s.", name, IDs(p.Replicas), IDs(p.ISR))
@@ -60,21 +59,21 @@ func (l *Ledger) absent(x *Explanation, topic string, t *image.Topic, name strin
 		return
 	}
 	x.State = fmt.Sprintf("%s does not exist: there is no topic %s.", name, topic)
+	ids := map[uuid.UUID]bool{} // that the topic has had
+	if old := l.Start.Topics.ByName(topic); old != nil {
+		ids[old.ID] = true
+	}
 	for _, e := range l.Entries {
 		switch r := e.Record.(type) {
 		case *metadata.TopicRecord:
 			if r.Name == topic {
-				x.names[r.TopicId] = topic
+				ids[r.TopicId] = true
 				x.Ledger = append(x.Ledger, e)
 			}
 		case *metadata.RemoveTopicRecord:
-			if x.names[r.TopicId] == "" {
-				if old := l.Start.Topics.ByID(r.TopicId); old == nil || old.Name != topic {
-					continue
-				}
-				x.names[r.TopicId] = topic
+			if ids[r.TopicId] {
+				x.Ledger = append(x.Ledger, e)
 			}
-			x.Ledger = append(x.Ledger, e)
 		}
 	}
 }
@@ -211,12 +210,16 @@ func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.P
 	var found []Entry
 	// For entries below the snapshot, its values stand in for the fields that no entry has set yet.
 	now := l.Start.Topics.ByID(topic).Partition(index)
+	exact := now // it follows only the entries above the snapshot
 	x.Older = !isWhole(now)
 	for _, e := range l.Entries {
 		switch r := e.Record.(type) {
 		case *metadata.PartitionRecord:
 			if r.TopicId == topic && r.PartitionId == index {
 				now, _ = registration.New(r) // an error concerns only its directories
+				if e.Offset > l.Start.Provenance.Offset {
+					exact = now
+				}
 				found = []Entry{e}
 				x.Older = false
 			}
@@ -228,6 +231,10 @@ func (l *Ledger) causes(x *Explanation, topic uuid.UUID, index int32, p *image.P
 				found, x.Older = nil, false
 			}
 			now, _ = cmp.Or(now, p).Merge(r)
+			if exact != nil && e.Offset > l.Start.Provenance.Offset {
+				e.Before = exact
+				exact, _ = exact.Merge(r)
+			}
 			found = append(found, e)
 		}
 	}

@@ -125,7 +125,7 @@ func (l *Ledger) control(b record.Batch, at time.Time) {
 	eachControl(b, func(t record.ControlType, r *record.Record) {
 		m := protocol.NewLeaderChangeMessage()
 		if t == record.LeaderChange && m.Decode(wire.NewDecoder(r.Value), 0) == nil {
-			l.Elections = append(l.Elections, Election{r.Offset, at, b.LeaderEpoch(), m.LeaderId})
+			l.Elections = append(l.Elections, Election{r.Offset, at, ControlText(m, b.LeaderEpoch())})
 		}
 	})
 }

@@ -24,5 +24,5 @@ func (i *Inspector) TakeSample(isChanged bool) {
 		s.countedIn = nil
 	}
 	sample, busy := s.take(i.n.Env().Monotonic())
-	s.ring.Add(s.due, sample, busy)
+	s.add(sample, busy)
 }

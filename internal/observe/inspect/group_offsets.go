@@ -55,7 +55,7 @@ var OffsetColumns = order.Columns[GroupOffset]{
 		isUnknown := func(o *GroupOffset) int { return slices.Index([]bool{true, false}, o.Lag.IsKnown()) }
 		return cmp.Or(cmp.Compare(b.severity(), a.severity()), cmp.Compare(isUnknown(b), isUnknown(a)), amount.Compare(b.Lag, a.Lag))
 	}),
-	order.Amount("lag", func(o *GroupOffset) amount.Count { return o.Lag }),
+	order.Lag("lag", func(o *GroupOffset) amount.Count { return o.Lag }),
 	order.Amount("waited", func(o *GroupOffset) amount.Of[time.Duration] { return o.Waited }),
 	order.Func("owner", func(a, b *GroupOffset) int {
 		return cmp.Or(cmp.Compare(a.Owner.Client, b.Owner.Client), cmp.Compare(a.Owner.Member, b.Owner.Member))

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -16,16 +17,31 @@ var Groups = defineOnBroker("sorted-groups", (*Inspector).groups).onOwnConnectio
 // ListedGroup is a row of Groups.
 type ListedGroup struct {
 	ID, Type, State string
-	Coordinator     int32
-	Members         int
+	// Trouble is the group's state on the page of problems, which Filter.Troubles supplies.
+	Trouble     string `json:",omitempty"`
+	Coordinator int32
+	Members     int
 	GroupLag
+}
+
+// urgency is lowest for a group that is stuck. A group without members is often meant to be so.
+func (g *ListedGroup) urgency() int {
+	isStuck := g.Trouble == string(Stuck) || g.Trouble == string(Stopped)
+	return slices.Index([]bool{isStuck, g.Trouble != "" && g.Members > 0, g.Trouble != "", true}, true)
 }
 
 // GroupColumns are those of Groups.
 var GroupColumns = order.Columns[ListedGroup]{
 	order.Name("id", func(g *ListedGroup) string { return g.ID }),
-	order.Name("state", func(g *ListedGroup) string { return g.State }),
-	order.Amount("lag", func(g *ListedGroup) amount.Count { return g.Lag }),
+	order.Func("state", func(a, b *ListedGroup) int { // the worst first
+		return cmp.Or(cmp.Compare(a.urgency(), b.urgency()), cmp.Compare(a.Trouble, b.Trouble), cmp.Compare(a.State, b.State))
+	}),
+	order.Lag("lag", func(g *ListedGroup) amount.Count {
+		if g.Partitions == 0 { // no failure hides the lag of a group that reads nothing
+			return amount.Exactly[int64](0)
+		}
+		return g.Lag
+	}),
 	order.Quantity("members", func(g *ListedGroup) int { return g.Members }),
 	order.Name("type", func(g *ListedGroup) string { return g.Type }),
 	order.Name("coordinator", func(g *ListedGroup) int32 { return g.Coordinator }),
@@ -39,7 +55,7 @@ func (i *Inspector) groups(ctx context.Context, f Filter) (l Listing[ListedGroup
 	}
 	rows := make([]ListedGroup, len(all))
 	for k, g := range all {
-		rows[k] = ListedGroup{ID: g.ID, Type: g.Type, State: g.State, Coordinator: i.n.ID(), Members: g.Members}
+		rows[k] = ListedGroup{ID: g.ID, Type: g.Type, State: g.State, Trouble: f.Troubles[Clip(g.ID)], Coordinator: i.n.ID(), Members: g.Members}
 	}
 	if f.By.Key() == "lag" || f.Of.Topic != "" {
 		rows, err = i.withLags(ctx, f, rows)

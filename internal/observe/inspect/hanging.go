@@ -22,48 +22,57 @@ import (
 const maxHanging = 100
 
 // claimsAmong ignores the viewer's rights, so that an id that the viewer may not describe cannot make a transaction look hanging.
-var claimsAmong = defineOnBroker("claims", func(i *Inspector, ctx context.Context, wanted []txn.Claim) ([]txn.ShardClaims, error) {
+var claimsAmong = within(inquiryTimeout, defineOnBroker("claims", func(i *Inspector, ctx context.Context, wanted []txn.Claim) ([]txn.ShardClaims, error) {
 	return Await(ctx, func(done func([]txn.ShardClaims)) {
 		i.n.Broker().Coordinators().Transactions().ClaimsAmong(wanted, done)
 	})
-})
+}).onOwnConnection())
 
 // idleTransaction is open in a partition that this broker leads.
 type idleTransaction struct {
 	condition.HangingTransaction
-	claim txn.Claim
+	claim  txn.Claim
+	seenAt time.Duration // on the monotonic clock, when Idle was read
 }
 
 func (i *Inspector) surveyHanging(ctx context.Context, of ProgressOf, minIdle time.Duration) *condition.HangingSurvey {
-	access := i.Context(of.Viewer)
 	var suspects []idleTransaction
-	var claims []txn.Claim
-	i.n.Replicas().Each(func(p *replica.Partition) {
-		for _, t := range i.idleTransactions(p, minIdle) {
-			if access.May(acl.Describe, acl.ResourceTopic, t.Topic) {
-				suspects = append(suspects, t)
-				claims = append(claims, t.claim)
-			}
-		}
-	})
+	i.n.Replicas().Each(func(p *replica.Partition) { suspects = append(suspects, i.idleTransactions(p, minIdle)...) })
 	survey := new(condition.HangingSurvey)
 	if suspects == nil {
 		return survey
 	}
-	claimed, err := i.askCoordinators(ctx, claims, of.Silent)
-	suspects = slices.DeleteFunc(suspects, func(t idleTransaction) bool { return claimed[t.claim] || !i.isStillIdle(t, minIdle) })
-	if len(suspects) > 0 && err != nil {
-		survey.Gap = fmt.Sprintf("%s without a recent record, because %v", plural.Count(len(suspects), "open transaction"), err)
-		return survey
+	ctx, cancel := context.WithTimeout(ctx, Timeout/2)
+	defer cancel()
+	latest := i.inquiries.latest(ctx, suspects, func(wanted []txn.Claim) (map[txn.Claim]bool, error) {
+		return i.askCoordinators(wanted, of.Silent)
+	})
+	access := i.Context(of.Viewer)
+	var denied []idleTransaction
+	unchecked := 0
+	for _, t := range suspects {
+		switch {
+		case !access.May(acl.Describe, acl.ResourceTopic, t.Topic), !i.isStillIdle(t, minIdle):
+		case !latest.covers(t):
+			unchecked++
+		case latest.claimed[t.claim]:
+		case latest.err != nil:
+			unchecked++
+		default:
+			denied = append(denied, t)
+		}
 	}
-	slices.SortFunc(suspects, func(a, b idleTransaction) int {
+	if unchecked > 0 {
+		survey.Gap = fmt.Sprintf("%s without a recent record, because %v", plural.Count(unchecked, "open transaction"), cmp.Or(latest.err, errSlowCoordinators))
+	}
+	slices.SortFunc(denied, func(a, b idleTransaction) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Start, b.Start))
 	})
-	for _, t := range suspects[:min(len(suspects), maxHanging)] {
+	for _, t := range denied[:min(len(denied), maxHanging)] {
 		survey.Transactions = append(survey.Transactions, t.HangingTransaction)
 	}
-	if len(suspects) > maxHanging {
-		survey.Gap = fmt.Sprintf("the details of %d more, which appear once others have ended", len(suspects)-maxHanging)
+	if len(denied) > maxHanging {
+		survey.Gap = fmt.Sprintf("the details of %d more, which appear once others have ended", len(denied)-maxHanging+unchecked)
 	}
 	return survey
 }
@@ -88,6 +97,7 @@ func (i *Inspector) idleTransactions(p *replica.Partition, minIdle time.Duration
 				Start: open.TxnStart, LogStart: log.StartOffset(), End: log.HighWatermark(), Idle: idle,
 			},
 			txn.Claim{ProducerID: open.ID, Partition: txn.Partition{Topic: p.Topic, Index: p.Name().Partition}},
+			i.n.Env().Monotonic(),
 		})
 	}
 	return all
@@ -100,8 +110,8 @@ func (i *Inspector) isStillIdle(t idleTransaction, minIdle time.Duration) bool {
 }
 
 // askCoordinators returns the claims that the coordinators have. With an error, they may have others too.
-func (i *Inspector) askCoordinators(ctx context.Context, wanted []txn.Claim, silent []int32) (map[txn.Claim]bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout/2)
+func (i *Inspector) askCoordinators(wanted []txn.Claim, silent []int32) (map[txn.Claim]bool, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), inquiryTimeout)
 	defer cancel()
 	brokers := slices.DeleteFunc(i.leadersOf([]string{txn.StateTopic}), func(id int32) bool { return slices.Contains(silent, id) })
 	replies := claimsAmong.AskAll(ctx, i, brokers, wanted)

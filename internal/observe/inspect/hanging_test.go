@@ -3,6 +3,7 @@ package inspect_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,10 +57,11 @@ func TestOnlyATransactionThatAllCoordinatorsDenyHangs(t *testing.T) {
 		t.Helper()
 		shop.Eventually(t, func() error {
 			survey := i.SurveyHanging(t.Context(), minIdle, silent...)
-			got := survey.Gap
+			got := ""
 			for _, h := range survey.Transactions {
 				got += fmt.Sprintf("%s-%d@%d ", h.Topic, h.Partition, h.Start)
 			}
+			got += survey.Gap
 			if got != want {
 				return fmt.Errorf("got %q, want %q", got, want)
 			}
@@ -77,6 +79,27 @@ func TestOnlyATransactionThatAllCoordinatorsDenyHangs(t *testing.T) {
 	_, err = kadm.NewClient(plain).WriteTxnMarkers(t.Context(), kadm.TxnMarkers{ProducerID: 777_000, Topics: kadm.TopicsSet{"orders": {0: {}}}})
 	shop.Check(t, err)
 	expect("orders-1@1 ", 0)
+
+	// The coordinator is too busy for any one survey.
+	occupy := func() (isBusy chan struct{}, release func()) {
+		isBusy, released := make(chan struct{}), make(chan struct{})
+		i.Node().Broker().Coordinators().Transactions().ClaimsAmong(nil, func([]txn.ShardClaims) {
+			close(isBusy)
+			<-released
+		})
+		release = sync.OnceFunc(func() { close(released) })
+		t.Cleanup(release)
+		return isBusy, release
+	}
+	isBusy, release := occupy()
+	<-isBusy
+	leaveOpen(t, i, 0, 778_000)
+	for range 2 { // together longer than any other query may take
+		expect("orders-1@1 1 open transaction without a recent record, because the coordinators are slow to respond; look again in ten seconds", 0)
+	}
+	occupy()
+	release()
+	expect("orders-0@4 orders-1@1 ", 0)
 }
 
 func TestEachShardOfTheCoordinatorHasToReply(t *testing.T) {

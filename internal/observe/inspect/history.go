@@ -27,7 +27,10 @@ var TopicRates = defineOnBroker("topic-rates", (*Inspector).topicRates)
 type Rates struct {
 	// IsKnown is unset until the broker has a sample. Otherwise a topic that is not listed is idle.
 	IsKnown bool
-	Topics  map[string]ByteRates
+	// Serving and IsServing are those of the sample.
+	Serving   int
+	IsServing bool
+	Topics    map[string]ByteRates
 }
 
 // ByteRates are bytes per second.
@@ -35,7 +38,7 @@ type ByteRates struct{ In, Out float64 }
 
 func (i *Inspector) topicRates(context.Context, struct{}) (Rates, error) {
 	s, busy, ok := i.sampler.ring.Newest(i.n.Env().Monotonic())
-	rates, topics := Rates{ok, map[string]ByteRates{}}, i.n.Image().Topics
+	rates, topics := Rates{ok, s.Serving, s.IsServing, map[string]ByteRates{}}, i.n.Image().Topics
 	for _, b := range busy {
 		if t := topics.ByID(b.ID); t != nil {
 			rates.Topics[t.Name] = ByteRates{s.PerSecond(b.BytesIn), s.PerSecond(b.BytesOut)}
@@ -46,6 +49,7 @@ func (i *Inspector) topicRates(context.Context, struct{}) (Rates, error) {
 
 // sampler fills a node's ring. It is the only work that this package does unasked, and it waits for no disk and no queue.
 type sampler struct {
+	i    *Inspector
 	n    *node.Node
 	ring samples.Ring
 	file *historyFile
@@ -57,12 +61,13 @@ type sampler struct {
 	ticks int
 	// counted are the unhealthy partitions of countedIn, so that metadata that does not change costs nothing.
 	counted   samples.Partitions
-	countedIn *image.Topics
+	countedIn *image.Image
 }
 
 // reading is a node's counters at one time.
 type reading struct {
 	at         time.Duration
+	offset     int64 // of the metadata
 	traffic    samples.Traffic
 	replicated int64
 	writes     latency.Totals
@@ -70,11 +75,13 @@ type reading struct {
 }
 
 // start lets the intervals end at round times of the clock, so that those of all nodes end together.
-func (s *sampler) start(n *node.Node) {
+func (s *sampler) start(i *Inspector) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	n := i.n
 	now := n.Env().Now()
 	left := now.Truncate(samples.Interval).Add(samples.Interval).Sub(now)
+	s.i = i
 	s.n = n
 	s.file = openHistoryFile(n, &s.ring)
 	s.due = n.Env().Monotonic() + left
@@ -116,9 +123,24 @@ func (s *sampler) finishInterval(now time.Duration) {
 	s.due += max(now-s.due, 0).Truncate(samples.Interval)
 	sample, busy := s.take(now)
 	if sample.Elapsed < 2*samples.Interval { // otherwise the process has stood still, which leaves a gap
-		s.ring.Add(s.due, sample, busy)
+		s.add(sample, busy)
 	}
 	s.due += samples.Interval
+}
+
+// add counts the unwritable partitions at once by this node's metadata, and then by the newest.
+func (s *sampler) add(sample samples.Sample, busy []samples.TopicTraffic) {
+	var led ledPartitions
+	if s.n.Broker() != nil {
+		led = ledPartitions{s.n.ID(), s.n.Unwritable()}
+	}
+	own := s.i.countLed(led)
+	sample.Unwritable = own.Count
+	sample.Besides = own.States
+	s.ring.Add(s.due, sample, busy)
+	if own.Count > 0 {
+		go s.recountUnwritable(s.due, led, own)
+	}
 }
 
 // take returns what has happened since its last call.
@@ -130,12 +152,9 @@ func (s *sampler) take(now time.Duration) (sample samples.Sample, busy []samples
 		Elapsed: max(now-before.at, time.Millisecond), Traffic: s.last.traffic.Minus(before.traffic), ReplicatedIn: s.last.replicated - before.replicated,
 		WriteMedian: amount.Exactly(s.last.writes.QuantileSince(&before.writes, 0.5)),
 		WriteP99:    amount.Exactly(s.last.writes.QuantileSince(&before.writes, 0.99)),
-		Serving:     len(serving), IsServing: slices.Contains(serving, s.n.ID()), Partitions: s.partitions(img),
+		Serving:     len(serving), IsServing: slices.Contains(serving, s.n.ID()), Partitions: s.partitions(img, before.offset),
 	}
 	if s.n.Broker() != nil {
-		for _, indexes := range s.n.Unwritable() {
-			sample.Unwritable += int64(len(indexes))
-		}
 		for id, c := range s.n.Replicas().TakeBusyTopics() {
 			traffic := samples.Traffic{RecordsIn: c.MessagesIn, BytesIn: c.BytesIn, RecordsOut: c.MessagesOut, BytesOut: c.BytesOut}
 			busy = append(busy, samples.TopicTraffic{ID: id, Traffic: traffic})
@@ -145,7 +164,7 @@ func (s *sampler) take(now time.Duration) (sample samples.Sample, busy []samples
 }
 
 func (s *sampler) read(now time.Duration, img *image.Image) reading {
-	r := reading{at: now}
+	r := reading{at: now, offset: img.Provenance.Offset}
 	for b := range img.Cluster.Brokers() {
 		if !b.Fenced {
 			r.unfenced = append(r.unfenced, b.ID)
@@ -157,33 +176,4 @@ func (s *sampler) read(now time.Duration, img *image.Image) reading {
 		r.replicated, r.writes = t.ReplicationBytesIn.Load(), s.n.Server().WriteTimes()
 	}
 	return r
-}
-
-// partitions returns nil while the node's metadata may be stale.
-func (s *sampler) partitions(img *image.Image) *samples.Partitions {
-	if img == image.Empty || s.n.Quorum().LeaderAndEpoch().LeaderID < 0 {
-		return nil
-	}
-	if s.countedIn != img.Topics {
-		s.counted, s.countedIn = countUnhealthy(img.Topics, s.n.ID()), img.Topics
-	}
-	s.counted.Offset = img.Provenance.Offset
-	return new(s.counted)
-}
-
-func countUnhealthy(topics *image.Topics, self int32) (c samples.Partitions) {
-	for t := range topics.All() {
-		for _, p := range t.Partitions {
-			switch {
-			case !p.HasLeader():
-				c.Offline++
-			case len(p.ISR) < len(p.Replicas)-len(p.AddingReplicas):
-				c.UnderReplicated++
-			}
-			if p.HasReplica(self) && !slices.Contains(p.ISR, self) {
-				c.OutOfSync++
-			}
-		}
-	}
-	return c
 }

@@ -31,7 +31,8 @@ type Inspector struct {
 	slots map[string]chan struct{} // by query
 	tails tails
 
-	sampler sampler
+	sampler   sampler
+	inquiries inquiries
 
 	mu     sync.Mutex
 	peers  map[peerKey]*peer
@@ -46,7 +47,7 @@ func Attach(n *node.Node) *Inspector {
 	}
 	i.slots[searchStep.name] = make(chan struct{}, 1) // all searches together get one CPU
 	i.slots[lateStep.name] = i.slots[searchStep.name]
-	i.sampler.start(n)
+	i.sampler.start(i)
 	n.Server().OnInspect(i.serve)
 	n.Server().OnReport(i.serveReport)
 	return i
@@ -58,9 +59,10 @@ func (i *Inspector) Node() *node.Node { return i.n }
 // Query is a question with an argument A and a result R. Both travel as JSON, so nodes of different
 // releases ignore the fields that they do not know.
 type Query[A, R any] struct {
-	name string
-	run  func(*Inspector, context.Context, A) (R, error)
-	lane string // see peerKey
+	name    string
+	run     func(*Inspector, context.Context, A) (R, error)
+	lane    string // see peerKey
+	timeout time.Duration
 }
 
 // onOwnConnection keeps a slow query from delaying the responses to others.
@@ -86,8 +88,13 @@ const unknownQuery = "unknown query"
 var handlers = map[string]func(context.Context, *Inspector, []byte) ([]byte, error){}
 
 func define[A, R any](name string, run func(*Inspector, context.Context, A) (R, error)) Query[A, R] {
-	q := Query[A, R]{name: name, run: run}
-	handlers[name] = func(ctx context.Context, i *Inspector, encoded []byte) ([]byte, error) {
+	return within(Timeout, Query[A, R]{name: name, run: run})
+}
+
+// within registers a query with the time that the nodes have to respond to it.
+func within[A, R any](timeout time.Duration, q Query[A, R]) Query[A, R] {
+	q.timeout = timeout
+	handlers[q.name] = func(ctx context.Context, i *Inspector, encoded []byte) ([]byte, error) {
 		var arg A
 		if err := json.Unmarshal(encoded, &arg); err != nil {
 			return nil, err
@@ -121,7 +128,7 @@ func (q Query[A, R]) Ask(ctx context.Context, i *Inspector, node int32, arg A) (
 		return result, err
 	}
 	encoded, _ = json.Marshal(request{q.name, encoded}) // its parts are valid JSON
-	resp, err := i.sendOn(ctx, node, q.lane, &protocol.InspectRequest{Query: encoded}, 0)
+	resp, err := i.sendOn(ctx, node, q.lane, &protocol.InspectRequest{Query: encoded}, 0, q.timeout)
 	if err != nil {
 		return result, err
 	}
@@ -173,7 +180,7 @@ var errBusy = errors.New("no response in time")
 
 // local evaluates on another goroutine, which may outlive the call if a disk hangs.
 func (q Query[A, R]) local(ctx context.Context, i *Inspector, arg A) (none R, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout*9/10) // before the caller gives the connection up
+	ctx, cancel := context.WithTimeout(ctx, q.timeout*9/10) // before the caller gives the connection up
 	defer cancel()
 	select {
 	case i.slots[q.name] <- struct{}{}:

@@ -38,10 +38,17 @@ type Filter struct {
 	Open   bool       // only open transactions
 	Of     Partitions // whose Producers are listed; for Groups, only those that read the topic, with their lag in it
 	Record Place      // whose Readers are listed
+	// Troubles has the Trouble of groups by their clipped ids, so that a broker can sort by it.
+	Troubles map[string]string `json:",omitempty"`
+}
+
+// NameMatches reports whether a name has a searched text, whatever their letter case and the spaces around that text.
+func NameMatches(name, text string) bool {
+	return text == "" || strings.Contains(strings.ToLower(name), strings.ToLower(strings.TrimSpace(text)))
 }
 
 func (f Filter) matches(access *rpc.Context, resourceType int8, id string) bool {
-	return strings.Contains(id, f.Search) && access.May(acl.Describe, resourceType, id)
+	return NameMatches(id, f.Search) && access.May(acl.Describe, resourceType, id)
 }
 
 // Listing is one broker's part of a list. It has all rows up to the end of a page, since any of them can be on that page of

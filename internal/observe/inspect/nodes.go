@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -146,9 +147,6 @@ type Setting struct{ Name, Value, Source, Default string }
 // DefaultSource is the Source of a setting that nobody has set.
 const DefaultSource = "DEFAULT_CONFIG"
 
-// Hidden stands for a secret.
-const Hidden = "(hidden)"
-
 var sources = map[int8]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONFIG", 3: "DYNAMIC_DEFAULT_BROKER_CONFIG", 4: "STATIC_BROKER_CONFIG", 5: DefaultSource}
 
 // Settings returns what DescribeConfigs on this node says about a resource, so without secrets.
@@ -162,7 +160,7 @@ func (i *Inspector) Settings(ctx context.Context, resourceType int8, name string
 	for _, c := range resp.Results[0].Configs {
 		s := Setting{Name: c.Name, Value: Clip(deref(c.Value)), Source: sources[c.ConfigSource]}
 		if c.IsSensitive && s.Source != DefaultSource {
-			s.Value = Hidden
+			s.Value = explain.Hidden
 		}
 		if k := len(c.Synonyms) - 1; k >= 0 && sources[c.Synonyms[k].Source] == DefaultSource {
 			if s.Default = deref(c.Synonyms[k].Value); c.Synonyms[k].Name != c.Name {

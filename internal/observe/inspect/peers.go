@@ -126,10 +126,10 @@ func (i *Inspector) isClosed() bool {
 }
 
 func (i *Inspector) send(ctx context.Context, node int32, req protocol.Request, version int16) (protocol.Response, error) {
-	return i.sendOn(ctx, node, "", req, version)
+	return i.sendOn(ctx, node, "", req, version, Timeout)
 }
 
-func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req protocol.Request, version int16) (protocol.Response, error) {
+func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req protocol.Request, version int16, timeout time.Duration) (protocol.Response, error) {
 	p, err := i.peer(node, req.APIKey(), lane)
 	if err == nil {
 		err = p.admit(ctx)
@@ -138,7 +138,7 @@ func (i *Inspector) sendOn(ctx context.Context, node int32, lane string, req pro
 		return nil, err
 	}
 	r, err := Await(ctx, func(done func(Reply[protocol.Response])) {
-		p.send(req, version, func(resp protocol.Response, err error) { done(Reply[protocol.Response]{Value: resp, Err: err}) })
+		p.send(req, version, timeout, func(resp protocol.Response, err error) { done(Reply[protocol.Response]{Value: resp, Err: err}) })
 	})
 	return r.Value, cmp.Or(err, r.Err)
 }
@@ -176,14 +176,14 @@ func (p *peer) silence() error {
 
 // send repeats a request whose connection broke, if the node responds to a probe. A node that then
 // closes the connection again does not have the API, and gets only probes.
-func (p *peer) send(req protocol.Request, version int16, done func(protocol.Response, error)) {
+func (p *peer) send(req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error)) {
 	sent := time.Now()
 	if sent.Unix() < p.unsupportedUntil.Load() {
 		p.probe(func(err error) { done(nil, cmp.Or(err, ErrUnsupported)) })
 		return
 	}
 	attempt := func(disconnected func()) {
-		p.client.Send(req, version, Timeout, func(resp protocol.Response, err error) {
+		p.client.Send(req, version, timeout, func(resp protocol.Response, err error) {
 			if errors.Is(err, rpc.ErrDisconnected) && req.APIKey() == protocol.KeyInspect {
 				disconnected()
 			} else {

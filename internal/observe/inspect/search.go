@@ -76,5 +76,5 @@ var PieceAt = defineOnBroker("record-piece", func(i *Inspector, _ context.Contex
 	if err != nil {
 		return search.Piece{}, err
 	}
-	return search.ReadPiece(log, at.Offset, at.Field, at.From)
+	return search.ReadPiece(log, at.TopicPartition, at.Offset, at.Field, at.From)
 }).onOwnConnection()

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/order"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // Transactions lists the transactional ids that a broker coordinates.
@@ -62,23 +63,37 @@ func (i *Inspector) transactions(ctx context.Context, f Filter) (l Listing[Trans
 		}
 		rows = append(rows, row)
 	}
+	if f.By.Key() == "partitions" {
+		err = addPartitions(ctx, service, access, rows)
+		return listingOf(TransactionColumns, rows, f.Page, service.Stats()), err
+	}
 	l = listingOf(TransactionColumns, rows, f.Page, service.Stats())
+	return l, addPartitions(ctx, service, access, l.Entries)
+}
+
+// addPartitions lists and counts the partitions of transactions, without those that the viewer may not describe.
+func addPartitions(ctx context.Context, service *txn.Service, access *rpc.Context, rows []Transaction) error {
 	req := protocol.NewDescribeTransactionsRequest()
-	for _, t := range l.Entries {
-		req.TransactionalIds = append(req.TransactionalIds, t.ID)
+	var described []*Transaction
+	for k, t := range rows {
+		if t.PartitionCount > 0 {
+			req.TransactionalIds = append(req.TransactionalIds, t.ID)
+			described = append(described, &rows[k])
+		}
 	}
 	resp, err := handle(ctx, service.DescribeTransactions, 0, req)
 	if err != nil {
-		return l, err
+		return err
 	}
 	for k, d := range resp.TransactionStates {
 		list := partitionList{access: access}
 		for _, t := range d.Topics {
 			list.addTopic(t.Topic, t.Partitions)
 		}
-		l.Entries[k].Partitions = list.lines()
+		described[k].Partitions = list.lines()
+		described[k].PartitionCount = list.count
 	}
-	return l, nil
+	return nil
 }
 
 // Held lists the partitions led by a broker whose last stable offset an open transaction holds back.

@@ -2,6 +2,7 @@ package order
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -45,6 +46,16 @@ func Amount[T any, N amount.Number](key string, value func(*T) amount.Of[N]) Col
 	c.IsQuantity = true
 	c.isKnown = func(row *T) bool { return value(row).IsKnown() }
 	return c
+}
+
+// Lag is a column in which an unknown number counts as the largest, because a failure has hidden it.
+func Lag[T any](key string, value func(*T) amount.Count) Column[T] {
+	return Quantity(key, func(row *T) int64 {
+		if lag := value(row); lag.IsKnown() {
+			return lag.Value()
+		}
+		return math.MaxInt64
+	})
 }
 
 // Func is a column with a comparison of its own.

@@ -2,6 +2,7 @@ package samples
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/observe/amount"
@@ -22,8 +23,9 @@ func NewHour(before time.Time) *Hour {
 }
 
 // Add places the samples that a node has returned at a time.
-func (h *Hour) Add(readAt time.Time, all []Sample) {
+func (h *Hour) Add(node int32, readAt time.Time, all []Sample) {
 	for i := range all {
+		all[i].Node = node
 		end := readAt.Add(-all[i].Age).Round(Interval)
 		if at := Kept - 1 - int(h.End.Sub(end)/Interval); at >= 0 && at < Kept {
 			h.Intervals[at] = append(h.Intervals[at], &all[i])
@@ -39,6 +41,14 @@ func (h *Hour) Covered() time.Duration {
 		}
 	}
 	return 0
+}
+
+// Of returns the sample of one node, if that has one.
+func (j Joined) Of(node int32) Joined {
+	if at := slices.IndexFunc(j, func(s *Sample) bool { return s.Node == node }); at >= 0 {
+		return j[at : at+1]
+	}
+	return nil
 }
 
 // LacksBroker reports whether a broker has served in the interval, and has no sample here. It may have restarted, or be down now.
@@ -63,15 +73,6 @@ func (j Joined) Rate(count func(*Sample) int64) amount.Of[float64] {
 	return amount.Exactly(math.Round(100*sum) / 100).PartialIf(isPartial)
 }
 
-// Unwritable adds up the leaders' counts.
-func (j Joined) Unwritable() amount.Of[float64] {
-	var sum int64
-	for _, s := range j {
-		sum += s.Unwritable
-	}
-	return amount.Exactly(float64(sum)).PartialIf(len(j) == 0 || j.LacksBroker())
-}
-
 // Slowest returns the largest of one time of the samples, in milliseconds.
 func (j Joined) Slowest(of func(*Sample) amount.Of[time.Duration]) (ms amount.Of[float64]) {
 	for _, s := range j {
@@ -82,14 +83,43 @@ func (j Joined) Slowest(of func(*Sample) amount.Of[time.Duration]) (ms amount.Of
 	return ms
 }
 
-// Count returns one count of partitions, from the node that had the newest metadata.
-func (j Joined) Count(of func(*Partitions) int64) (count amount.Of[float64]) {
-	newest := int64(-1)
+// Unhealthy counts each unhealthy partition once, under its worst state, as ottla health does.
+type Unhealthy struct{ Offline, Unwritable, UnderMinISR, UnderReplicated amount.Of[float64] }
+
+// Unhealthy takes the states from the node that had the newest metadata, and the unwritable partitions from their leaders.
+// Without an active controller, all are unknown.
+func (j Joined) Unhealthy() Unhealthy {
+	p := j.newest()
+	if p == nil {
+		return Unhealthy{}
+	}
+	states, unwritable := p.States, int64(0)
 	for _, s := range j {
-		if p := s.Partitions; p != nil && p.Offset > newest {
-			newest = p.Offset
-			count = amount.Exactly(float64(of(p)))
-		}
+		unwritable += s.Unwritable
+		states.UnderReplicated -= s.Besides.UnderReplicated
+		states.UnderMinISR -= s.Besides.UnderMinISR
+	}
+	exactly := func(n int64) amount.Of[float64] { return amount.Exactly(float64(max(n, 0))) }
+	return Unhealthy{
+		Offline: exactly(states.Offline), Unwritable: exactly(unwritable).PartialIf(j.LacksBroker()),
+		UnderMinISR: exactly(states.UnderMinISR), UnderReplicated: exactly(states.UnderReplicated - states.UnderMinISR),
+	}
+}
+
+// OutOfSync counts a broker's replicas by the newest metadata. The broker's own is outdated if its disk hangs.
+func (j Joined) OutOfSync(broker int32) (count amount.Of[float64]) {
+	counting := slices.DeleteFunc(slices.Clone(j), func(s *Sample) bool { return s.Partitions == nil || s.Partitions.OutOfSyncOn == nil })
+	if p := counting.newest(); p != nil {
+		count = amount.Exactly(float64(p.OutOfSyncOn[broker]))
 	}
 	return count
+}
+
+func (j Joined) newest() (newest *Partitions) {
+	for _, s := range j {
+		if p := s.Partitions; p != nil && (newest == nil || p.Offset > newest.Offset) {
+			newest = p
+		}
+	}
+	return newest
 }

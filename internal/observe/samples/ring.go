@@ -41,6 +41,8 @@ type TopicTraffic struct {
 
 // Sample is what a node has seen in one interval.
 type Sample struct {
+	// Node has taken the sample. Hour.Add sets it.
+	Node int32 `json:"-"`
 	// Age is the time since the interval's end, which needs no common clock. Read sets it.
 	Age time.Duration
 	// Elapsed is the time in which the traffic was counted. It differs from Interval if a timer was late.
@@ -50,25 +52,34 @@ type Sample struct {
 	IsTopicUnknown bool  `json:",omitempty"`
 	ReplicatedIn   int64 `json:",omitempty"` // bytes
 	// Unwritable counts the partitions that this node led at the interval's end, and whose disk was full or hung.
-	Unwritable int64 `json:",omitempty"`
+	// Besides has the states that the metadata gives those partitions.
+	Unwritable int64  `json:",omitempty"`
+	Besides    States `json:",omitzero"`
 	// The times of Produce requests. They are unknown if there was none.
 	WriteMedian, WriteP99 amount.Of[time.Duration] `json:",omitzero"`
 
 	// Serving counts the brokers that were unfenced at the interval's start or end. IsServing says whether this node was one.
 	Serving   int
 	IsServing bool `json:",omitempty"`
-	// Partitions is nil if the node knew of no active controller, so that its metadata may have been stale.
+	// Partitions is nil if the node has not heard from an active controller, so that its metadata may have been stale.
 	Partitions *Partitions `json:",omitempty"`
 }
 
 // PerSecond turns one of the sample's counts into a rate.
 func (s *Sample) PerSecond(count int64) float64 { return float64(count) / s.Elapsed.Seconds() }
 
-// Partitions counts the cluster's unhealthy partitions, as of a metadata offset.
+// States counts partitions by what the metadata says of them. UnderReplicated includes UnderMinISR.
+type States struct {
+	Offline, UnderReplicated, UnderMinISR int64 `json:",omitempty"`
+}
+
+// Partitions counts the cluster's unhealthy partitions, as of a metadata offset. It is immutable.
 type Partitions struct {
-	Offset                   int64
-	Offline, UnderReplicated int64 `json:",omitempty"` // the latter with those under min ISR
-	OutOfSync                int64 `json:",omitempty"` // of this node's own replicas
+	Offset int64
+	States
+	OutOfSync int64 `json:",omitempty"` // of this node's own replicas
+	// OutOfSyncOn has the brokers with such replicas. It is nil if the node has not counted them.
+	OutOfSyncOn map[int32]int64 `json:",omitzero"`
 }
 
 // Ring has the samples of one node. Any goroutine may use it, and the zero value is empty.
@@ -98,6 +109,16 @@ func (r *Ring) Add(end time.Duration, s Sample, busy []TopicTraffic) {
 	r.entries = append(r.entries, e)
 	r.busy = busy
 	r.earlier = slices.DeleteFunc(r.earlier, func(old entry) bool { return old.hasExpired(end) })
+}
+
+// SetUnwritable corrects the sample of the interval that has ended at a time.
+func (r *Ring) SetUnwritable(end time.Duration, count int64, besides States) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at := slices.IndexFunc(r.entries, func(e entry) bool { return e.end == end }); at >= 0 {
+		r.entries[at].Unwritable = count
+		r.entries[at].Besides = besides
+	}
 }
 
 func (e *entry) hasExpired(now time.Duration) bool { return now-e.end >= time.Hour }

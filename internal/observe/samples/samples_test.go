@@ -27,8 +27,8 @@ func TestAMissingSampleIsNoZero(t *testing.T) {
 	}
 	now := time.Unix(1_000_003, 0)
 	h := NewHour(now)
-	h.Add(now, []Sample{serving(43*time.Second, 2, 100), serving(33*time.Second, 2, 100), serving(13*time.Second, 2, 0), serving(3*time.Second, 1, 0)})
-	h.Add(now.Add(time.Second), []Sample{serving(2*time.Hour, 2, 7), serving(42*time.Second, 2, 5)}) // its clock is two seconds behind
+	h.Add(1, now, []Sample{serving(43*time.Second, 2, 100), serving(33*time.Second, 2, 100), serving(13*time.Second, 2, 0), serving(3*time.Second, 1, 0)})
+	h.Add(2, now.Add(time.Second), []Sample{serving(2*time.Hour, 2, 7), serving(42*time.Second, 2, 5)}) // its clock is two seconds behind
 	var got []json.RawMessage
 	for _, j := range h.Intervals[Kept-6:] {
 		text, _ := json.Marshal(j.Rate(bytesIn).PartialIf(j.LacksBroker()))
@@ -40,10 +40,16 @@ func TestAMissingSampleIsNoZero(t *testing.T) {
 }
 
 func TestTheNewestMetadataCountsThePartitions(t *testing.T) {
-	offline := func(p *Partitions) int64 { return p.Offline }
-	j := Joined{{Partitions: &Partitions{Offset: 9, Offline: 2}}, {}, {Partitions: &Partitions{Offset: 4}}}
-	if j.Count(offline).Value() != 2 || j[1:2].Count(offline).IsKnown() {
-		t.Errorf("%+v offline, and %+v without a controller", j.Count(offline), j[1:2].Count(offline))
+	hung := &Sample{Node: 2, Unwritable: 2, Besides: States{UnderReplicated: 1, UnderMinISR: 1}, Partitions: &Partitions{Offset: 4, OutOfSyncOn: map[int32]int64{}}}
+	voter := &Sample{Partitions: &Partitions{Offset: 9, States: States{Offline: 3, UnderReplicated: 8, UnderMinISR: 2}, OutOfSyncOn: map[int32]int64{2: 8}}}
+	for want, j := range map[string]Joined{
+		`[{"Offline":3,"Unwritable":2,"UnderMinISR":1,"UnderReplicated":6},8]`:                {voter, {}, hung},
+		`[{"Offline":null,"Unwritable":null,"UnderMinISR":null,"UnderReplicated":null},null]`: {{}},
+		`[{"Offline":0,"Unwritable":0,"UnderMinISR":0,"UnderReplicated":0},null]`:             {{Partitions: new(Partitions)}},
+	} {
+		if got, _ := json.Marshal([]any{j.Unhealthy(), j.OutOfSync(2)}); string(got) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 

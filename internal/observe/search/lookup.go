@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/record/jsonline"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -87,11 +88,11 @@ type Piece struct {
 	Checksum uint32
 }
 
-// ReadPiece returns bytes of the field "key", "value" or "header-N", from a position on.
-func ReadPiece(log *storage.Log, offset int64, name string, from int) (Piece, error) {
+// ReadPiece returns bytes of the field "key", "value" or "header-N", or of the record's "line" of JSON, from a position on.
+func ReadPiece(log *storage.Log, partition storage.TopicPartition, offset int64, name string, from int) (Piece, error) {
 	p := Piece{Missing: fmt.Sprintf("The record's field %.50q is null or does not exist.", name)}
 	header, missing, err := lookUp(log, offset, func(_ record.Batch, r *record.Record) {
-		if field := fieldOf(r, name); field != nil {
+		if field := fieldOf(partition, r, name); field != nil {
 			rest := field[min(max(from, 0), len(field)):]
 			p = Piece{Bytes: bytes.Clone(rest[:min(len(rest), pieceBytes)]), Size: len(field), Checksum: crc32.ChecksumIEEE(field)}
 		}
@@ -102,10 +103,12 @@ func ReadPiece(log *storage.Log, offset int64, name string, from int) (Piece, er
 	return p, nil
 }
 
-func fieldOf(r *record.Record, name string) []byte {
+func fieldOf(partition storage.TopicPartition, r *record.Record, name string) []byte {
 	number, isHeader := strings.CutPrefix(name, "header-")
 	index, err := strconv.Atoi(number)
 	switch {
+	case name == "line":
+		return lineOf(partition, r)
 	case name == "key":
 		return r.Key
 	case name == "value":
@@ -114,6 +117,14 @@ func fieldOf(r *record.Record, name string) []byte {
 		return r.Headers[index].Value
 	}
 	return nil
+}
+
+func lineOf(partition storage.TopicPartition, r *record.Record) []byte {
+	line := jsonline.Record{Topic: partition.Topic, Partition: partition.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		line.Headers = append(line.Headers, jsonline.Header{Key: string(h.Key), Value: h.Value})
+	}
+	return jsonline.Append(nil, &line)
 }
 
 // Outside says why an offset is not in the readable part of the local log. It is empty if it is.

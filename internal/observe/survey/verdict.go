@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/logging/plural"
 	"github.com/ottla-io/ottla/internal/observe/diagnosis"
 )
@@ -35,7 +36,7 @@ type QuorumCounts struct {
 	Responding int    `json:"responding"`
 }
 
-// BrokerCounts counts the registered brokers, and those that are unfenced and respond.
+// BrokerCounts counts the registered brokers, and those that are unfenced, respond, and do not send their clients away.
 type BrokerCounts struct {
 	Total   int `json:"total"`
 	Serving int `json:"serving"`
@@ -69,10 +70,11 @@ func (s *Survey) Judge() Verdict {
 
 func (s *Survey) countBrokers() *BrokerCounts {
 	var counts BrokerCounts
+	reports := s.Reports()
 	areReachable := s.BetterListener() != nil
 	for b := range s.Image.Cluster.Brokers() {
 		counts.Total++
-		if !b.Fenced && (areReachable || s.Responds(b.ID)) {
+		if !b.Fenced && !reports[b.ID].Has(condition.BrokerReplaced) && (areReachable || s.Responds(b.ID)) {
 			counts.Serving++
 		}
 	}

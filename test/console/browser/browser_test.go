@@ -114,6 +114,7 @@ func (b tab) inspect(name string) {
 	b.t.Helper()
 	b.screenshot(name+"-light", "light", 1280)
 	b.screenshot(name+"-dark", "dark", 1280)
+	b.screenshot(name+"-narrow-dark", "dark", 360)
 	b.screenshot(name+"-narrow", "light", 360)
 	shop.Check(b.t, chromedp.Do(b.ctx, chromedp.EmulateViewport(360, 720)))
 	for _, flaw := range []string{
@@ -133,6 +134,8 @@ func (b tab) screenshot(name, scheme string, width int64) {
 	_, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 	shop.Check(b.t, err)
 	shop.Check(b.t, chromedp.Do(b.ctx, chromedp.EmulateViewport(width, 900)))
+	height := min(int64(b.number("document.documentElement.scrollHeight")), 2400)
+	shop.Check(b.t, chromedp.Do(b.ctx, chromedp.EmulateViewport(width, height)))
 	png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 	shop.Check(b.t, err)
 	shop.Check(b.t, os.WriteFile(filepath.Join(*screenshots, name+".png"), png, 0o644))

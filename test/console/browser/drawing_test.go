@@ -61,7 +61,7 @@ func pausedRecordsSurviveBack(view tab, topic string, write func(int)) {
 	view.await("a.line .offset", "2,999")
 	view.click("#pause")
 	write(100)
-	view.click("a.line")
+	view.openFirstRecord()
 	view.await("h1", "offset 2,999")
 	view.eval("history.back()")
 	if first := view.await("a.line .offset"); first != "2,999" {

@@ -40,7 +40,7 @@ func TestALateRecordIsOneClickAway(t *testing.T) {
 	for n, ms := range []int64{1000, 9000, 2000, 9000} {
 		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.UnixMilli(ms), Key: fmt.Append(nil, "order-", n)}).FirstErr())
 	}
-	view.open("/topics/orders/records?q=order-2&time=5000")
+	view.open("/topics/orders/records?q=order-2&time=1970-01-01T00:00:05.000")
 	view.await("#unread", "the offsets 1 to 3 of partition 0")
 	if view.eval(`document.querySelector("#unread a").getBoundingClientRect().height > 0`) != "true" {
 		t.Error("the link to the later offsets is not drawn")
@@ -56,6 +56,13 @@ func (b tab) click(selector string) {
 	b.t.Helper()
 	b.await(selector)
 	b.eval(fmt.Sprintf("document.querySelector(%q).click()", selector))
+}
+
+// openFirstRecord goes to that record's own page.
+func (b tab) openFirstRecord() {
+	b.t.Helper()
+	b.click("a.line")
+	b.click(".opened a.button")
 }
 
 func (b tab) search(text string) {
@@ -100,7 +107,7 @@ func watchOrders(view tab, bootstrap string) {
 	shop.Commit(t, client, "billing", "orders", 1600)
 	shop.Commit(t, client, "audit", "orders", 2)
 	view.open("/topics/orders/records?q=order-0000300")
-	view.click("a.line")
+	view.openFirstRecord()
 	view.await("#value", `"id": "order-0000300"`)
 	view.await("#readers", "passed", "not yet")
 	view.inspect("record")
@@ -118,7 +125,7 @@ func downloadLargeRecord(view tab, bootstrap string, broker int32) {
 	_, err = chromedp.Call(view.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
 	shop.Check(t, err)
 	view.open("/topics/scans/records")
-	view.click("a.line")
+	view.openFirstRecord()
 	view.await("#readers")
 	view.inspect("binary")
 	view.click("#value a[download]")
@@ -148,6 +155,6 @@ func findOneInAMillion(view tab, bootstrap, codec string, broker int32) {
 	if lines := view.eval(`document.querySelectorAll("a.line").length`); lines != "1" {
 		t.Errorf("%s: %s matches", codec, lines)
 	}
-	view.click("a.line")
+	view.openFirstRecord()
 	view.await("#facts", "Codec"+codec)
 }

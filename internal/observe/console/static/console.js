@@ -88,14 +88,35 @@ document.addEventListener("click", (event) => {
 });
 
 const liveURL = location.href;
-document.addEventListener("click", ({ target }) => {
-  if (target.id !== "pause") return;
-  paused = !paused;
+
+// setPaused does nothing on a page that is not live.
+function setPaused(wanted) {
+  const button = document.getElementById("pause");
+  if (!button) return;
+  paused = wanted;
   // Back and a reload return to the records that were paused.
   const pinned = document.querySelector("[data-pinned]")?.dataset.pinned;
   if (pinned) history.replaceState(null, "", paused ? pinned : liveURL);
-  target.setAttribute("aria-pressed", paused);
-  target.textContent = paused ? "Paused" : "Live";
+  button.setAttribute("aria-pressed", paused);
+  button.textContent = paused ? "Paused" : "Live";
+  if (!paused) document.dispatchEvent(new Event("resumed"));
+}
+
+document.addEventListener("click", ({ target }) => {
+  if (target.id === "pause") setPaused(!paused);
+});
+
+// A picker has no zone, and the server reads such a time as UTC. So it opens at the time that was typed, or else at the present in UTC.
+document.addEventListener("click", (event) => {
+  const picker = event.target;
+  if (!picker.matches(".picker")) return;
+  event.preventDefault();
+  picker.value = picker.previousElementSibling.value.trim();
+  picker.value ||= new Date().toISOString().slice(0, 19);
+  picker.showPicker();
+});
+document.addEventListener("input", ({ target }) => {
+  if (target.matches(".picker")) target.previousElementSibling.value = target.value.replace("T", " ");
 });
 
 let previousKey;
