@@ -31,15 +31,23 @@ func (m *FetchRequest) SetKnownVoters(voters []KnownVoter) {
 	}
 }
 
+// KnownVoters returns what SetKnownVoters has listed.
+func (m *FetchRequest) KnownVoters() (voters []KnownVoter) {
+	value := wire.TagValue(m.UnknownTags, knownVotersTag)
+	if len(value)%knownVoterBytes != 0 {
+		return nil
+	}
+	for b := range slices.Chunk(value, knownVoterBytes) {
+		voters = append(voters, KnownVoter{int32(binary.BigEndian.Uint32(b)), uuid.UUID(b[4:])})
+	}
+	return voters
+}
+
 // KnownDirectory returns the directory id that SetKnownVoters has listed for a node, or zero.
 func (m *FetchRequest) KnownDirectory(id int32) uuid.UUID {
-	voters := wire.TagValue(m.UnknownTags, knownVotersTag)
-	if len(voters)%knownVoterBytes != 0 {
-		return uuid.Zero
-	}
-	for b := range slices.Chunk(voters, knownVoterBytes) {
-		if int32(binary.BigEndian.Uint32(b)) == id {
-			return uuid.UUID(b[4:])
+	for _, voter := range m.KnownVoters() {
+		if voter.ID == id {
+			return voter.DirectoryID
 		}
 	}
 	return uuid.Zero

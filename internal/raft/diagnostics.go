@@ -107,7 +107,8 @@ func (q *Quorum) reportFetchError(to destination, err error) {
 		q.reportUnreachable(to, err)
 	} else if !q.diagnostics.loggedWrongCluster {
 		q.diagnostics.loggedWrongCluster = true
-		q.logger.Error("Controller belongs to another cluster; check the quorum addresses and this node's directories",
+		q.logger.Error("Controller belongs to another cluster, or to a quorum that was founded anew; "+
+			"check the quorum addresses, this node's directories and that controller's log",
 			"address", to.address, "localClusterId", q.cfg.ClusterID)
 	}
 }
@@ -140,14 +141,15 @@ func (q *Quorum) reportUnreachable(to destination, err error) {
 		return
 	}
 	d.nextReportAt = now + unreachableWarnInterval
-	attrs := slog.Group("", "tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
+	addresses := slog.String("tried", strings.Join(tried, ", "))
+	since := slog.Duration("since", (now - d.failingSince).Round(time.Second))
 	if q.cfg.AutoJoin && q.voters().Len() == 0 && q.raftLog.EndOffset() == 0 {
 		q.logger.Warn("Cannot reach a quorum leader, and this controller was formatted to join a cluster, so it founds none; "+
 			"start the other controllers. If all of them are empty and you want a new cluster, stop every node, empty the "+
-			"directories again, and only then start them", attrs)
+			"directories again, and only then start them", addresses, since)
 		return
 	}
-	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable", attrs)
+	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable", addresses, since)
 }
 
 // isSettingUp reports whether the node waits for its first quorum, and was told that this can take long. Any goroutine may call it.

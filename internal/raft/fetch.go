@@ -66,6 +66,11 @@ func (q *Quorum) onFetchRequest(ev fetchRequest) {
 		ev.respond(q.fetchReply(ev, kerr.InvalidRequest.Code))
 		return
 	}
+	if q.followsEarlierQuorum(ev.req, p) {
+		q.reportEarlierFollower(ev.req.ReplicaState.ReplicaId)
+		ev.respond(fetchError(kerr.InconsistentClusterId.Code))
+		return
+	}
 	reply, ready := q.tryFetch(ev, p)
 	if ready || ev.req.MaxWaitMs == 0 {
 		ev.respond(reply)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -76,6 +77,33 @@ func (q *Quorum) admitSender(id int32, dir uuid.UUID) bool {
 func (q *Quorum) isPredecessor(k ReplicaKey) bool {
 	return q.isFounder && k.ID == q.cfg.NodeID && !q.isAddressedToSelf(k.ID, k.DirectoryID) &&
 		q.voters().Contains(q.cfg.key()) && !q.history.WasVoter(k, math.MaxInt64)
+}
+
+// followsEarlierQuorum reports whether the sender of a Fetch has records of a quorum that all controllers have forgotten: it knows
+// one of the voters under another directory id, and none that this voter knows too. With this quorum's metadata, a broker would give
+// up its partitions. A recovery also replaces the voters, but it continues the log.
+func (q *Quorum) followsEarlierQuorum(req *protocol.FetchRequest, p *protocol.FetchRequestFetchPartition) bool {
+	if p.FetchOffset == 0 || !q.isVoter() || q.wasRecoveredSince(p.LastFetchedEpoch) {
+		return false
+	}
+	sharesAnID := false
+	for _, known := range req.KnownVoters() {
+		if q.history.WasVoter(ReplicaKey(known), math.MaxInt64) {
+			return false
+		}
+		sharesAnID = sharesAnID || slices.Contains(q.voters().IDs(), known.ID)
+	}
+	return sharesAnID
+}
+
+func (q *Quorum) reportEarlierFollower(id int32) {
+	if slices.Contains(q.reportedEarlierFollowers, id) {
+		return
+	}
+	q.reportedEarlierFollowers = append(q.reportedEarlierFollowers, id)
+	q.logger.Error("Refusing a node that knows none of the controllers' directories, so that it keeps its data. If all controllers "+
+		"have lost their disks at once, this quorum is a new, empty one: see \"Recover a lost quorum\" in the manual. If they were replaced "+
+		"in turn while that node was down, move __cluster_metadata-0 out of its directory, and start it again", "node", id)
 }
 
 // hasFoundedTooEarly reports whether the response to a Fetch from before the founding shows an earlier quorum. By

@@ -59,10 +59,11 @@ type Quorum struct {
 	stopping *shutdown // set once Shutdown was called
 	stopped  bool      // after a disk fault or a completed shutdown
 
-	bootstrapCursor int             // 1-based index of the bootstrap server that was tried last; 0 at first
-	fetchesInFlight map[string]bool // by address; includes fetches that were sent in an earlier state
-	isFounder       bool            // see founder.go
-	wasVoter        bool            // this replica has been seen in a committed voter set
+	bootstrapCursor          int             // 1-based index of the bootstrap server that was tried last; 0 at first
+	fetchesInFlight          map[string]bool // by address; includes fetches that were sent in an earlier state
+	isFounder                bool            // see founder.go
+	reportedEarlierFollowers []int32         // see founder.go
+	wasVoter                 bool            // this replica has been seen in a committed voter set
 
 	lastChecked  checkedState // what checkInvariants saw after the previous event
 	diagnostics  diagnostics
