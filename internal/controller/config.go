@@ -32,6 +32,7 @@ type Config struct {
 	EarlyFencing             bool          // ottla.broker.early.fencing.enable
 	MaxIdleInterval          time.Duration // metadata.max.idle.interval.ms; 0 disables NoOpRecords
 	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0 disables balancing
+	BalanceDelay             time.Duration // ottla.leader.rebalance.delay.ms
 	UncleanInterval          time.Duration // unclean.leader.election.interval.ms
 
 	Limit operation.Limit // controller.max.records.per.batch
@@ -62,6 +63,7 @@ func FromNode(node *config.Node, clusterID string) Config {
 		UnstableFeatures:         node.Bool("unstable.feature.versions.enable"),
 		SessionTimeout:           node.Duration("broker.session.timeout.ms"),
 		MaxIdleInterval:          node.Duration("metadata.max.idle.interval.ms"),
+		BalanceDelay:             node.Duration("ottla.leader.rebalance.delay.ms"),
 		UncleanInterval:          node.Duration("unclean.leader.election.interval.ms"),
 		Limit:                    operation.Limit(node.Int("controller.max.records.per.batch")),
 		CompareLogs:              node.Bool("ottla.unclean.recovery.enable"),

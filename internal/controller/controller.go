@@ -68,6 +68,7 @@ type Controller struct {
 	deferred     []deferredEvent
 	periodic     *periodicTasks
 	earlyFencing *earlyfencing.Detector
+	recentStarts recentStarts
 	// heartbeats is nil on a standby. A heartbeat updates it before the request enters the queue.
 	heartbeats atomic.Pointer[cluster.HeartbeatTracker]
 

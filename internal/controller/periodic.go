@@ -50,7 +50,7 @@ func newPeriodicTasks(c *Controller) *periodicTasks {
 		if _, isOff := c.state.configs.TurnedOffBy("auto.leader.rebalance.enable"); isOff {
 			return nil, false
 		}
-		return c.state.replication.BalanceLeaders(), false
+		return c.state.replication.BalanceLeaders(c.recentStarts.within(c.cfg.BalanceDelay, c.env.Monotonic())...), false
 	})
 	add("electUnclean", c.cfg.UncleanInterval, func() (operation.Steps, bool) {
 		return c.state.replication.ElectUncleanly(), false

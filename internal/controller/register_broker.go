@@ -87,6 +87,7 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 		records = append(records, c.adoptMinISR(req)...)
 	}
 	if isNew {
+		c.recentStarts.note(req.BrokerId, c.env.Monotonic())
 		c.logger.Info("Registered broker",
 			r.changes.Attrs("broker", req.BrokerId, "brokerEpoch", epoch, "reason", r.reason)...)
 	}

@@ -127,12 +127,12 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 }
 
 // BalanceLeaders returns the periodic operation that gives leadership back to preferred replicas
-// (auto.leader.rebalance.enable).
-func (m *Manager) BalanceLeaders() operation.Steps {
+// (auto.leader.rebalance.enable), except on the brokers that have just started.
+func (m *Manager) BalanceLeaders(justStarted ...int32) operation.Steps {
 	if m.numImbalanced.Get() == 0 {
 		return nil
 	}
-	imbalanced := func(p *partition) bool { return !p.HasPreferredLeader() }
+	imbalanced := func(p *partition) bool { return !p.HasPreferredLeader() && !slices.Contains(justStarted, p.Replicas[0]) }
 	var summary Summary
 	return operation.Steps{
 		m.scan(imbalanced, m.elect(election.Preferred), &summary),
