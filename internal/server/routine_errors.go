@@ -93,6 +93,9 @@ func (x *call) isFromNode() bool {
 		return x.ctx.APIVersion >= 4
 	case protocol.KeyFetchSnapshot, protocol.KeyControllerRegistration, protocol.KeyAssignReplicasToDirs, protocol.KeyUpdateRaftVoter:
 		return true
+	case protocol.KeyAddRaftVoter: // auto-join, unlike a tool, does not wait for the commit, and may repeat a request that has succeeded
+		req, ok := x.decoded().(*protocol.AddRaftVoterRequest)
+		return ok && !req.AckWhenCommitted
 	case protocol.KeyDescribeQuorum, protocol.KeyUpdateFeatures: // tools send these, although their schemas have ClusterAction
 		return false
 	}
