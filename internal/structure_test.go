@@ -210,7 +210,9 @@ cli/committed, cli/console, coordinator/deadletter, logging/plural < cli/dropped
 observe/survey < cli/group < cli/health;
 cli/group, topicpolicy < cli/usage < cli/metadatalog;
 cli/quorum, cli/dump, cli/group, cli/health < cli/metadatalog;
-broker/lifecycle, config, metadata < strimzi;
+config < kubeapi;
+cli/setup, kubeapi < cli/kubernetes < cli;
+broker/lifecycle, config, kubeapi, metadata < strimzi;
 cli/nodes, cluster, strimzi, raft/recovery < cli/serve < cli/migrate < cli;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;
@@ -231,11 +233,11 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "observe/monitor", "observe/console", "strimzi", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "observe/monitor", "observe/console", "strimzi", "kubeapi", "cli/kubernetes", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/bind", "env/memnet", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "security/kerberos", "config", "env/real", "env/bind", "env/memnet", "observe/monitor", "observe/console", "strimzi", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"limits/admission", "security/certs", "security/kerberos", "config", "env/real", "env/bind", "env/memnet", "observe/monitor", "observe/console", "strimzi", "kubeapi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 

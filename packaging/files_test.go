@@ -1,21 +1,10 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
 	"testing"
 )
-
-func TestStatefulSetNeverRollsByItself(t *testing.T) {
-	text, err := os.ReadFile("statefulset.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !regexp.MustCompile(`(?m)^  updateStrategy: \{type: OnDelete\}$`).Match(text) {
-		t.Error("a rolling update of parallel pods deletes one while another is down")
-	}
-}
 
 func TestRunScriptsExportTheirArguments(t *testing.T) {
 	const show = `echo "$(printenv KAFKA_A), $*"`

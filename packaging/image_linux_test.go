@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -124,50 +123,6 @@ func TestComposeSettings(t *testing.T) {
 	for name, s := range file.Services {
 		contains(t, strings.Join(s.Volumes, " "), "/dev/shm:/dev/shm")
 		nodes = append(nodes, clusterNode{s.Image, []string{name}, s.Environment})
-	}
-	runCluster(t, nodes)
-}
-
-type podContainer struct {
-	Image string
-	Env   []struct {
-		Name, Value string
-		ValueFrom   map[string]map[string]string `yaml:"valueFrom"`
-	}
-}
-
-// environment resolves field references and $(NAME) as the kubelet does.
-func (c podContainer) environment(fields map[string]string) map[string]string {
-	env := map[string]string{}
-	for _, e := range c.Env {
-		for name, value := range env {
-			e.Value = strings.ReplaceAll(e.Value, "$("+name+")", value)
-		}
-		env[e.Name] = cmp.Or(e.Value, fields[e.ValueFrom["fieldRef"]["fieldPath"]])
-	}
-	return env
-}
-
-func TestStatefulSetSettings(t *testing.T) {
-	setUpImageTest(t)
-	var set struct {
-		Metadata struct{ Name string }
-		Spec     struct {
-			Service  string `yaml:"serviceName"`
-			Replicas int
-			Template struct {
-				Spec struct{ Containers []podContainer }
-			}
-		}
-	}
-	check(t, yaml.Unmarshal([]byte(readFile(t, "statefulset.yaml")), &set))
-	var nodes []clusterNode
-	for i := range set.Spec.Replicas {
-		c, pod := set.Spec.Template.Spec.Containers[0], fmt.Sprint(set.Metadata.Name, "-", i)
-		name := pod + "." + set.Spec.Service
-		nodes = append(nodes, clusterNode{c.Image, []string{name, name + ".shop.svc"}, c.environment(map[string]string{
-			"metadata.name": pod, "metadata.namespace": "shop", "metadata.labels['apps.kubernetes.io/pod-index']": fmt.Sprint(i),
-		})})
 	}
 	runCluster(t, nodes)
 }

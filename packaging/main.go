@@ -85,6 +85,7 @@ func run(out string, platforms []string, complete bool, log io.Writer) error {
 		builds = append(builds, b)
 		artifacts = append(artifacts, b.artifacts()...)
 	}
+	artifacts = append(artifacts, artifact{r.chartName(), r.writeChart})
 	return writeArtifacts(out, append(artifacts, r.wrappers(builds)...), complete, log)
 }
 

@@ -15,7 +15,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   checks:
-    # The steps of .ci/release but vm, which emulates a machine, and search, which runs every night.
+    # The steps of .ci/release but vm and kubernetes, which emulate machines, and search, which runs every night.
     strategy:
       fail-fast: false
       matrix:

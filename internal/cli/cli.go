@@ -62,7 +62,7 @@ func watchSignals(cleansUp bool) (ctx context.Context, stop func()) {
 }
 
 func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	s := &command.Streams{In: stdin, Out: stdout, Err: stderr}
+	s := &command.Streams{In: stdin, Out: stdout, Err: stderr, RunTool: runNested}
 	serve.RegisterConfigProviders()
 	rest := args[1:]
 	if tool := kafkaTool(args[0]); tool != "" {

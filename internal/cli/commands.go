@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/dump"
 	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/health"
+	"github.com/ottla-io/ottla/internal/cli/kubernetes"
 	"github.com/ottla-io/ottla/internal/cli/metadatalog"
 	"github.com/ottla-io/ottla/internal/cli/migrate"
 	"github.com/ottla-io/ottla/internal/cli/mirror"
@@ -38,6 +39,7 @@ var commands = []struct {
 	{"init", "", groupServer, setup.NewInit},                                                                  // setup/command.go
 	{"install-files", "", groupServer, setup.NewInstallFiles},                                                 // setup/install.go
 	{"install-wait", "", groupServer, setup.NewInstallWait},                                                   // setup/wait.go
+	{"kubernetes", "", groupServer, kubernetes.New},                                                           // kubernetes/command.go
 	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                               // serve/cluster.go
 	{"ready", "", groupServer, serve.NewReady},                                                                // serve/ready.go
 	{"container", "", groupServer, serve.NewContainer},                                                        // serve/entrypoints.go

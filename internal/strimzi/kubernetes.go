@@ -2,18 +2,15 @@ package strimzi
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,11 +20,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/duration"
+	"github.com/ottla-io/ottla/internal/kubeapi"
 )
 
 const (
-	serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
-	maxObjectBytes    = 4 << 20 // Kubernetes limits the data to 1 MiB, before base64
+	maxObjectBytes = 4 << 20 // Kubernetes limits the data to 1 MiB, before base64
 
 	secret    = "Secret"
 	configMap = "ConfigMap"
@@ -38,9 +35,8 @@ var objectPath = regexp.MustCompile(`^(?:([a-z0-9][a-z0-9-]*)/)?([a-z0-9][a-z0-9
 // API reads Secrets and ConfigMaps as the pod's service account. It reads each object once, so a
 // node that resolves its settings again does not depend on the API server.
 type API struct {
-	address    string // host:port; empty outside a pod
-	accountDir string
-	sleep      func(time.Duration) // between attempts
+	account kubeapi.Account
+	sleep   func(time.Duration) // between attempts
 
 	mu sync.Mutex
 	// retries counts since the last success. All settings share it, because each would otherwise wait anew.
@@ -50,11 +46,7 @@ type API struct {
 
 // InCluster returns the API that the pod's environment names. There is no default address.
 func InCluster() *API {
-	api := &API{accountDir: serviceAccountDir, sleep: time.Sleep} //nolint:forbidigo // runs before the node starts, and never in the simulator
-	if host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"); host != "" && port != "" {
-		api.address = net.JoinHostPort(host, port)
-	}
-	return api
+	return &API{account: kubeapi.OfThisPod(), sleep: time.Sleep} //nolint:forbidigo // runs before the node starts, and never in the simulator
 }
 
 // RegisterProviders makes Strimzi's two provider classes available to config.providers.
@@ -106,13 +98,13 @@ func (a *API) get(kind, object string) (map[string][]byte, error) {
 	if m == nil {
 		return nil, errors.New("the name is invalid; use NAMESPACE/NAME or NAME")
 	}
-	if a.address == "" {
-		return nil, errors.New("the Kubernetes API has no address; set KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT")
+	if err := a.account.Check(); err != nil {
+		return nil, err
 	}
 	var ownNamespace string
 	if m[1] == "" {
 		var err error
-		if ownNamespace, err = a.accountFile("namespace"); err != nil {
+		if ownNamespace, err = a.account.Namespace(); err != nil {
 			return nil, err
 		}
 	}
@@ -128,21 +120,13 @@ func (a *API) get(kind, object string) (map[string][]byte, error) {
 	}
 	data, err := decodeObject(kind, body)
 	if err != nil { // the decoder's message may quote the data
-		return nil, fmt.Errorf("the response from %s is no %s; check KUBERNETES_SERVICE_HOST", a.address, kind)
+		return nil, fmt.Errorf("the response from %s is no %s; check KUBERNETES_SERVICE_HOST", a.account.Address, kind)
 	}
 	if a.objects == nil {
 		a.objects = map[string]map[string][]byte{}
 	}
 	a.objects[resource] = data
 	return data, nil
-}
-
-func (a *API) accountFile(name string) (string, error) {
-	text, err := config.ReadReferencedFile(filepath.Join(a.accountDir, name))
-	if err != nil {
-		return "", fmt.Errorf("%w; mount the pod's service account token", err)
-	}
-	return strings.TrimSpace(string(text)), nil
 }
 
 // transientError is a failure that may pass: the API server is overloaded, restarting or unreachable.
@@ -169,30 +153,10 @@ func (a *API) requestWithRetries(resource string) ([]byte, error) {
 }
 
 func (a *API) request(resource string) ([]byte, error) {
-	token, err := a.accountFile("token")
+	resp, err := a.account.Send(context.Background(), http.MethodGet, resource, nil)
 	if err != nil {
-		return nil, err
-	}
-	authority, err := a.accountFile("ca.crt")
-	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(authority)) // an empty pool trusts no server
-	client := http.Client{
-		Timeout:       10 * time.Second,
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	req, err := http.NewRequest(http.MethodGet, "https://"+a.address+resource, nil)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	resp, err := client.Do(req)
-	if err != nil {
-		err = fmt.Errorf("%w; check that the pod can reach and trust the Kubernetes API", err)
-		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		_, unreachable := errors.AsType[*kubeapi.UnreachableError](err)
+		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || !unreachable {
 			return nil, err
 		}
 		return nil, transientError{error: err}

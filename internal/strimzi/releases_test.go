@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/kubeapi"
 )
 
 func pemOf(server *httptest.Server) []byte {
@@ -23,9 +25,8 @@ func newAPI(t *testing.T, handler http.HandlerFunc) (*API, *httptest.Server, *[]
 	server, pauses := httptest.NewTLSServer(handler), new([]time.Duration)
 	t.Cleanup(server.Close)
 	return &API{
-		address:    server.Listener.Addr().String(),
-		accountDir: writeFiles(t, map[string]string{"token": "token", "namespace": "kafka", "ca.crt": string(pemOf(server))}),
-		sleep:      func(d time.Duration) { *pauses = append(*pauses, d) },
+		account: kubeapi.Account{Address: server.Listener.Addr().String(), Dir: writeFiles(t, map[string]string{"token": "token", "namespace": "kafka", "ca.crt": string(pemOf(server))})},
+		sleep:   func(d time.Duration) { *pauses = append(*pauses, d) },
 	}, server, pauses
 }
 

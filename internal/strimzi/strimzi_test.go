@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
+	"github.com/ottla-io/ottla/internal/kubeapi"
 )
 
 func writeFiles(t *testing.T, files map[string]string) string {
@@ -44,7 +45,7 @@ func TestLookup(t *testing.T) {
 	defer server.Close()
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	account := map[string]string{"token": "token", "namespace": "shop\n", "ca.crt": string(authority)}
-	api := &API{address: server.Listener.Addr().String(), accountDir: writeFiles(t, account)}
+	api := &API{account: kubeapi.Account{Address: server.Listener.Addr().String(), Dir: writeFiles(t, account)}}
 	for _, c := range []struct{ kind, object, key, value, problem string }{
 		{secret, "shop/ca", "*.crt", "A,B", ""},
 		{configMap, "tuning", "threads", "4", ""},
@@ -60,7 +61,7 @@ func TestLookup(t *testing.T) {
 		}
 	}
 	account["ca.crt"] = ""
-	untrusting := &API{address: api.address, accountDir: writeFiles(t, account)}
+	untrusting := &API{account: kubeapi.Account{Address: api.account.Address, Dir: writeFiles(t, account)}}
 	if _, err := untrusting.lookup(secret, "ca", "a.crt", ""); err == nil {
 		t.Error("read a Secret from a server that is not trusted")
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // versionedName matches the name of an image, of a built file or of the Maven artifact, and its version.
-var versionedName = regexp.MustCompile(`(ottla:|ottla-shell:|ottla[-_]|<ottla\.version>)(\d+\.\d+\.\d+)`)
+var versionedName = regexp.MustCompile(`(?m)(ottla:|ottla-shell:|ottla[-_]|ottla-chart-|^version: |^appVersion: |<ottla\.version>)(\d+\.\d+\.\d+)`)
 
 // confluentImage has the second tag of the image with a shell, which no release changes.
 const confluentImage = "ottla-shell:8.0.0"

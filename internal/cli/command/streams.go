@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,8 @@ type Streams struct {
 	// Helped says that help was asked for, and shown unless it was for a subcommand that is not there.
 	Helped    bool
 	HelpError error // about that subcommand
+	// RunTool runs another tool in this process, and returns all that it has printed and its exit code.
+	RunTool func(ctx context.Context, args ...string) (output string, code int)
 
 	isIncomplete atomic.Bool
 }
