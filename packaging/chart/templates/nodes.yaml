@@ -19,7 +19,13 @@ spec:
   selector: {{ $selector }}
   template:
     metadata:
-      labels: {ottla.io/cluster: {{ quote $name }}, app.kubernetes.io/name: ottla, app.kubernetes.io/instance: {{ quote $name }}}
+      labels:
+        app.kubernetes.io/name: ottla
+        app.kubernetes.io/instance: {{ quote $name }}
+        ottla.io/cluster: {{ quote $name }}
+        {{- if not .Values.shareHosts }}
+        ottla.io/apart: {{ quote $name }} # the running pods repel only this label, so that a change to shareHosts can place a pod
+        {{- end }}
       annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "ottla" "ottla.io/restart" (toString .Values.restart)
         "ottla.io/settings" (toJson $settings)) (.Values.annotations | default dict) | toJson }}
     spec:
@@ -32,7 +38,8 @@ spec:
       {{- if not .Values.shareHosts }}
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {{ $selector }}}]
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {ottla.io/apart: {{ quote $name }}}}}
       {{- end }}
       topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ $selector }}}
