@@ -16,7 +16,7 @@ func TestThePagesQuoteTheExamplesOfEachLanguage(t *testing.T) {
 		}
 		return strings.Join(strings.Fields(string(text)), " ")
 	}
-	pages := read("../README.md")
+	var pages string
 	for _, language := range []string{"python", "javascript", "java"} {
 		pages += read("../docs/guide/test-in-" + language + ".md")
 	}

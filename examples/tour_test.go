@@ -6,8 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,18 +17,17 @@ import (
 
 // step is a command that README.md shows, and what it says the command prints.
 type step struct {
-	command string
-	output  []string
+	command, output string
 }
 
-// TestTour takes the tour of README.md: each command prints what stands there, ids, times and numbers aside.
+// TestTour runs the first block of README.md: each command prints what stands there.
 func TestTour(t *testing.T) {
 	text, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	steps := readTour(string(text))
-	if len(steps) < 12 {
+	if len(steps) < 3 {
 		t.Fatalf("only %d commands were found", len(steps))
 	}
 	dir := t.TempDir()
@@ -41,42 +38,28 @@ func TestTour(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := s.output
-		lines := strings.Split(strings.TrimRight(string(got), "\n"), "\n")
-		if strings.HasPrefix(s.command, "ls ") { // in columns at a terminal
-			want, lines = words(want), words(lines)
-		}
-		if diff := cmp.Diff(constant(want), constant(lines)); diff != "" {
+		if diff := cmp.Diff(s.output, string(got)); diff != "" {
 			t.Errorf("$ %s\n(- README.md, + here)\n%s", s.command, diff)
 		}
 	}
 }
 
-// readTour reads the commands below the headline of the tour: those in indented lines, and those behind a $ with their output.
+// readTour reads the commands behind a $, with their output.
 func readTour(text string) (steps []step) {
-	_, text, _ = strings.Cut(text, "## A tour")
-	text, _, _ = strings.Cut(text, "\n## ")
-	console := false
+	_, text, _ = strings.Cut(text, "```console\n")
+	text, _, _ = strings.Cut(text, "```")
 	for line := range strings.Lines(text) {
-		line = strings.TrimRight(line, "\n")
-		command, isCommand := strings.CutPrefix(line, "$ ")
-		indented, isIndented := strings.CutPrefix(line, "    ")
-		switch {
-		case strings.HasPrefix(line, "```"):
-			console = !console
-		case console && isCommand:
-			steps = append(steps, step{command: command})
-		case console:
-			last := &steps[len(steps)-1]
-			last.output = append(last.output, line)
-		case isIndented && !strings.Contains(indented, "go build"): // which installOttla has done
-			steps = append(steps, step{command: indented})
+		switch command, isCommand := strings.CutPrefix(line, "$ "); {
+		case !isCommand:
+			steps[len(steps)-1].output += line
+		case !strings.HasPrefix(command, "go install"): // which installOttla does
+			steps = append(steps, step{command: strings.TrimSpace(command)})
 		}
 	}
 	return steps
 }
 
-// installOttla puts into dir what the tour calls ./ottla. It listens on free ports instead of 9092 and 9093.
+// installOttla puts into dir what the tour calls ottla. It listens on free ports instead of 9092 and 9093.
 func installOttla(t *testing.T, dir string) {
 	t.Helper()
 	trackSources(t)
@@ -92,8 +75,6 @@ func installOttla(t *testing.T, dir string) {
 	script := fmt.Sprintf(`#!/bin/sh
 case "$1" in
 server) shift; exec %[1]s server --override listeners=PLAINTEXT://%[2]s,CONTROLLER://%[3]s --override controller.quorum.bootstrap.servers=%[3]s "$@" ;;
-metadata-quorum) shift; exec %[1]s metadata-quorum --bootstrap-server %[2]s "$@" ;;
-dump-log) exec %[1]s "$@" ;;
 *) exec %[1]s "$@" --bootstrap-server %[2]s ;;
 esac
 `, binary, broker, controller)
@@ -106,14 +87,8 @@ esac
 func walk(t *testing.T, dir string, steps []step) {
 	t.Helper()
 	var script strings.Builder
-	script.WriteString("set -m\ntrap 'kill -9 $(jobs -p)' EXIT\n")
+	script.WriteString("PATH=$PWD:$PATH\nset -m\ntrap 'kill -9 $(jobs -p)' EXIT\n")
 	for i, s := range steps {
-		if folder, ok := strings.CutPrefix(s.command, "ls "); ok { // leader epochs are written behind
-			fmt.Fprintf(&script, "until [ -e %s/leader-epoch-checkpoint ]; do sleep 0.1; done\n", folder)
-		}
-		if strings.Contains(s.command, "topics --describe") { // the broker learns of a topic a moment after its creation
-			fmt.Fprintf(&script, "until %s >/dev/null; do sleep 0.1; done\n", s.command)
-		}
 		fmt.Fprintf(&script, "{ %s\n} >out.%d 2>&1\n", s.command, i)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -124,34 +99,4 @@ func walk(t *testing.T, dir string, steps []step) {
 		log, _ := os.ReadFile(filepath.Join(dir, "server.log"))
 		t.Fatalf("%v\n%s\n%s", err, out, log)
 	}
-}
-
-var changing = []struct {
-	what *regexp.Regexp
-	to   string
-}{
-	{regexp.MustCompile(`.*: line \d+: .*Killed .*`), ""}, // the shell speaks of its job
-	{regexp.MustCompile(`=\S*/ottla-data`), "=DIR"},
-	{regexp.MustCompile(`(localhost|127\.0\.0\.1):\d+`), "HOST"},
-	{regexp.MustCompile(`\b[\w-]{22}\b`), "ID"},
-	{regexp.MustCompile(`\d+`), "N"},
-}
-
-// constant is what the same command prints on any day.
-func constant(lines []string) (out []string) {
-	for _, line := range lines {
-		for _, c := range changing {
-			line = c.what.ReplaceAllString(line, c.to)
-		}
-		if line != "" {
-			out = append(out, line)
-		}
-	}
-	return out
-}
-
-func words(lines []string) []string {
-	w := strings.Fields(strings.Join(lines, " "))
-	slices.Sort(w)
-	return w
 }

@@ -43,7 +43,7 @@ func wantValues(t *testing.T, records []ottlatest.Record, want ...string) {
 	}
 }
 
-// This is the test in the README.
+// This is the test in docs/test-tools.md.
 func TestFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ottlatest.Start(t, ottlatest.InMemory(), ottlatest.Brokers(3), ottlatest.Topic("orders", 1))

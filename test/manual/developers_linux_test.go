@@ -12,16 +12,16 @@ import (
 func TestFirstSteps(t *testing.T) {
 	t.Parallel()
 	n := newNetwork(t, 0)
-	headings := []string{"Start a node", "Write and read records", "Kill the node"}
+	headings := []string{"Start a node", "Write and read records", "Look at the files", "Kill the node"}
 	script := "trap 'kill $!' EXIT\n"
 	for _, heading := range headings { // in one shell, which knows the server's process
 		script += n.block(heading, 0) + "echo ===\n"
 	}
 	outputs := strings.Split(n.admin(script), "===\n")
 	// A terminal always reports the killed job. A script does so only if it begins to wait before the process has gone.
-	outputs[2] = "Killed\n" + regexp.MustCompile(".*Killed.*").ReplaceAllString(outputs[2], "")
+	outputs[3] = "Killed\n" + regexp.MustCompile(".*Killed.*").ReplaceAllString(outputs[3], "")
 	for i, heading := range headings {
-		n.compare(heading, 0, outputs[i], dates, ".*Killed.*")
+		n.compare(heading, 0, outputs[i], dates, ".*Killed.*", `"topicId":".*"`)
 	}
 	n.requireUsed(guide("first-steps"), "Build Ottla")
 }
