@@ -18,10 +18,13 @@ func TestEveryPageIsInTheNavigation(t *testing.T) {
 }
 
 func TestLinksLeadToTheSiteOrToTheSource(t *testing.T) {
-	got := relink("docs/guide/a.md", "[a](../README.md#x) [`b`](../../CHANGELOG.md) [c](../../go.mod) [d](#y) [e](https://example.com) `f[0](g)`")
-	want := "[a](../index.md#x) [`b`](../changelog.md) [c](" + sourceURL + "go.mod) [d](#y) [e](https://example.com) `f[0](g)`"
+	got, linked := relink("docs/guide/a.md", "[a](../README.md#x) [`b`](../../CHANGELOG.md) [r](../../internal/raft/README.md) [c](../../go.mod) [d](#y) [e](https://example.com) `f[0](g)`")
+	want := "[a](../contents.md#x) [`b`](../changelog.md) [r](../internal/raft/index.md) [c](" + sourceURL + "go.mod) [d](#y) [e](https://example.com) `f[0](g)`"
 	if got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	if want := "[docs/README.md CHANGELOG.md internal/raft/README.md]"; fmt.Sprint(linked) != want {
+		t.Errorf("the site needs %v, want %s", linked, want)
 	}
 }
 

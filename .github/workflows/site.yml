@@ -1,10 +1,8 @@
 name: Site
 
-# Publishes the manual on GitHub Pages. The repository's settings must name GitHub Actions as the source of Pages.
+# Publishes the manual on GitHub Pages, when you start it on main. The repository's settings must name GitHub Actions as the source of Pages.
 on:
   workflow_dispatch:
-  release:
-    types: [published]
 
 permissions:
   contents: read
