@@ -58,7 +58,7 @@ run_step() (
 
 # run_steps runs the selected steps, also after a failure, prints a summary and exits. The steps share the directory $work.
 run_steps() {
-	local start code result summary='' status=0
+	local start code result commit summary='' status=0
 	work=$(mktemp -d)
 	trap 'rm -rf "$work"' EXIT
 	trap 'exit 130' INT
@@ -86,7 +86,9 @@ run_steps() {
 		after_step $result $((SECONDS - start))
 		summary+=$(printf '%-12s %-7s %5d s' "$current" $result $((SECONDS - start)))$'\n'
 	done
-	printf '\n== Summary of %s\n%s%-20s %5d s\n' "$(git describe --always --dirty)" "$summary" total $SECONDS
+	commit=$(git describe --always)
+	git diff --quiet HEAD -- . ':!test/release.tsv' || commit+=-dirty
+	printf '\n== Summary of %s\n%s%-20s %5d s\n' "$commit" "$summary" total $SECONDS
 	[ ! -e "$work/notes" ] || cat "$work/notes"
 	exit $status
 }
