@@ -18,7 +18,7 @@ import (
 	_ "github.com/ottla-io/ottla/test/interop/servertest" // which hides the developer's cluster
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md and docs/metrics.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md, docs/metrics.md and docs/json.md")
 
 const (
 	renew  = "go test ./test/manual -run Reference -rewrite"
