@@ -100,6 +100,18 @@ func TestOnlyTheReleasesOwnBrokersAreRemoved(t *testing.T) {
 	}
 }
 
+func TestOnlyTheRemovalOfAStayingBrokerIsCancelled(t *testing.T) {
+	for flags, want := range map[string]bool{
+		" --remove-brokers 3": true, " --remove-brokers 3,4": true, " --remove-brokers 4,13": false,
+		"": false, " --topic a --replication-factor 3": false,
+	} {
+		plan := "A rebalance is running, or was killed. To resume it: ottla rebalance" + flags + " --execute\n"
+		if got := isBeingEmptied(3, plan); got != want {
+			t.Errorf("%q: %t", flags, got)
+		}
+	}
+}
+
 func TestWhenTheCertificateIsDue(t *testing.T) {
 	now := time.Now()
 	hosts := []string{"*.ottla.shop.svc", "Kafka.example", "192.0.2.1", "2001:db8::1"}

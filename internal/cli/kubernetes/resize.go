@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,6 +106,9 @@ func (j *job) uncordonStaying(ctx context.Context) error {
 		if c.Metadata.Annotations[cordonAnnotation] != "true" {
 			continue
 		}
+		if err := j.cancelRemoval(ctx, id); err != nil {
+			return err
+		}
 		if _, err := j.tool(ctx, "configs", "--alter", "--broker", strconv.Itoa(id), "--delete-config", "cordoned.log.dirs"); err != nil {
 			return err
 		}
@@ -113,4 +117,28 @@ func (j *job) uncordonStaying(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// cancelRemoval ends the moves and throttles that a Job has left behind, if it was killed while it emptied this broker.
+func (j *job) cancelRemoval(ctx context.Context, id int) error {
+	plan, err := j.tool(ctx, "rebalance")
+	if err != nil { // the tool names an unfinished run before it plans
+		plan = err.Error()
+	}
+	if !isBeingEmptied(id, plan) {
+		return nil
+	}
+	if _, err := j.tool(ctx, "rebalance", "--cancel"); err != nil {
+		return err
+	}
+	j.say("Cancelled the moves off broker %d.", id)
+	return nil
+}
+
+var unfinishedRemoval = regexp.MustCompile(`To resume it: ottla rebalance --remove-brokers ([0-9,]+) --execute`)
+
+// isBeingEmptied reads the output of rebalance. It is false for any other run, which is an administrator's.
+func isBeingEmptied(id int, plan string) bool {
+	match := unfinishedRemoval.FindStringSubmatch(plan)
+	return match != nil && slices.Contains(strings.Split(match[1], ","), strconv.Itoa(id))
 }
