@@ -52,8 +52,6 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
 {{/* The pod of a Job. Takes the root and the arguments of ottla kubernetes. */}}
 {{- define "ottla.jobPod" -}}
 {{- $root := first . -}}
-metadata:
-  labels: {ottla.io/job: {{ quote $root.Release.Name }}}
 spec:
   {{- include "ottla.pod" $root | nindent 2 }}
   restartPolicy: Never

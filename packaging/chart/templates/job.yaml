@@ -15,6 +15,8 @@ spec:
   podFailurePolicy:
     rules: [{action: FailJob, onExitCodes: {operator: In, values: [3]}}] # the StatefulSet has other values
   template:
+    metadata:
+      labels: {ottla.io/job: {{ quote $name }}}
     {{- include "ottla.jobPod" (list . "apply" $name $job) | nindent 4 }}
 {{- if not .Values.certManager }}
 ---
@@ -29,6 +31,8 @@ spec:
   jobTemplate:
     spec:
       template:
+        metadata:
+          labels: {ottla.io/renewal: {{ quote $name }}}
         {{- include "ottla.jobPod" (list . "renew" $name) | nindent 8 }}
 {{- end }}
 ---

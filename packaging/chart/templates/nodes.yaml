@@ -1,6 +1,7 @@
 {{- include "ottla.check" . }}
 {{- $name := .Release.Name }}
 {{- $selector := dict "matchLabels" (dict "ottla.io/cluster" $name) | toJson }}
+{{- $restart := kindIs "string" .Values.restart | ternary .Values.restart (toJson .Values.restart) }}{{/* toString would spell a large number differently once Helm has stored it */}}
 {{- $settings := dict }}
 {{- range $key, $value := .Values.settings }}{{ $_ := kindIs "string" $value | ternary $value (toJson $value) | set $settings $key }}{{ end -}}
 # Nothing in this chart is random or looked up, so each rendering is the same. The Job makes the cluster's id and keys.
@@ -9,6 +10,7 @@ kind: StatefulSet
 metadata:
   {{- include "ottla.metadata" (list . $name) | nindent 2 }}
   annotations:
+    ottla.io/job: {{ include "ottla.job" . }} # for scripts, since a failed upgrade leaves its Job behind
     # What the Job brings about. It also owns spec.replicas, because it must empty a broker before that one goes.
     ottla.io/goal: {{ dict "job" (include "ottla.job" .) "replicas" (int .Values.replicas) "ignoreTopics" (.Values.ignoreTopics | default "")
       "tlsSecret" (include "ottla.tlsSecret" .) "certManager" (.Values.certManager | default false) "hosts" (include "ottla.hosts" . | splitList " ") | toJson | quote }}
@@ -26,7 +28,7 @@ spec:
         {{- if not .Values.shareHosts }}
         ottla.io/apart: {{ quote $name }} # the running pods repel only this label, so that a change to shareHosts can place a pod
         {{- end }}
-      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "ottla" "ottla.io/restart" (toString .Values.restart)
+      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "ottla" "ottla.io/restart" $restart
         "ottla.io/settings" (toJson $settings)) (.Values.annotations | default dict) | toJson }}
     spec:
       {{- include "ottla.pod" . | nindent 6 }}
