@@ -37,6 +37,10 @@ func (j *job) annotateClaim(ctx context.Context, id int, key, value string) erro
 
 // refuseUsedVolumes fails if a claim belongs to a cluster. A new id or CA would lock that cluster's nodes out.
 func (j *job) refuseUsedVolumes(ctx context.Context) error {
+	withoutCopy := "the cluster needs a new CA, and each client a new file"
+	if j.goal.CertManager { // the CA has a Secret of its own
+		withoutCopy = "create it again"
+	}
 	for id := range maxPods {
 		c, err := j.readClaim(ctx, id)
 		if err != nil {
@@ -45,10 +49,10 @@ func (j *job) refuseUsedVolumes(ctx context.Context) error {
 		if clusterID := c.Metadata.Annotations[clusterAnnotation]; clusterID != "" {
 			return waiting{"The Secret " + j.identitySecret() + " is missing", fmt.Sprintf(
 				"the claim %[1]s has data of cluster %[2]s, so no new cluster is created, and no pod starts. Restore the Secret from your copy: "+
-					"kubectl create -f %[3]s.yaml\nWithout a copy, the cluster needs a new CA, and each client a new file: "+
+					"kubectl create -f %[3]s.yaml\nWithout a copy, %[7]s: "+
 					"kubectl -n %[4]s create secret generic %[3]s --from-literal=%[5]s=%[2]s\n"+
 					"To give up the data instead, uninstall the release, and delete its claims and the Secret %[6]s.",
-				j.claim(id), clusterID, j.identitySecret(), j.namespace, idKey, j.goal.TLSSecret)}
+				j.claim(id), clusterID, j.identitySecret(), j.namespace, idKey, j.goal.TLSSecret, withoutCopy)}
 		}
 	}
 	return nil

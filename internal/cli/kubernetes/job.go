@@ -108,7 +108,8 @@ func (j *job) apply(ctx context.Context, jobName string) error {
 		j.say("Done: all %d pods are ready, and have the chart's values.", j.goal.Replicas)
 		return nil
 	case errors.Is(err, errOutdated):
-		j.say("Giving up, because %v. Either a later Job has taken over, or Kubernetes has refused the change; helm history shows which.", err)
+		j.say("Giving up, because %v. Either a later Job has taken over, or Kubernetes has refused the change; helm history shows which. "+
+			"Delete this Job before you apply its values again.", err)
 		return command.Exit(outdatedExit)
 	}
 	return errors.New("the Job was stopped before it was done; its next pod or the next Job goes on")

@@ -64,7 +64,7 @@ func (p pod) server() containerStatus {
 func (p pod) trouble() string {
 	switch {
 	case !p.exists():
-		return "it does not exist yet"
+		return "it does not exist yet. If that lasts, kubectl describe statefulset says why"
 	case p.isStopping():
 		return fmt.Sprintf("it is stopping on host %s. Only if that host is gone for good, run kubectl delete node %[1]s", p.Spec.NodeName)
 	}
