@@ -74,7 +74,7 @@ func TestAUserFromAddToRemove(t *testing.T) {
 	asAdmin("configs --alter --user shop --add-config producer_byte_rate=1000000", "Completed")
 	asAdmin("configs --alter --user shop --client c --add-config consumer_byte_rate=1000000", "Completed")
 	r.await("ottla configs --describe --user shop --client c --command-config admin.properties", "consumer_byte_rate")
-	asAdmin("users remove shop", "Removed user shop: 2 credentials, 11 ACLs, 2 quotas.")
+	asAdmin("users remove shop", "Removed user shop: 2 credentials, 10 ACLs, 2 quotas.")
 	r.await("ottla users remove shop --command-config admin.properties", "has no password, ACL or quota")
 	asAdmin("acls --list", "User:other")
 
@@ -312,10 +312,14 @@ func TestAUserGetsWhatAllowNames(t *testing.T) {
 	})
 }
 
-func TestAUserConfiguresItsGroupsButWritesNoLettersToOthers(t *testing.T) {
+func TestOnlyAnAllowedUserConfiguresItsGroupsAndWritesNoLettersToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, condition{secured: true}, true)
-		w.expect(t.Context(), "users add app --file $DIR/app --allow Write:topic:dlq.app --allow AlterConfigs:topic:dlq.managed", `exit 0`)
+		w.expect(t.Context(), "users add app --file $DIR/app --allow AlterConfigs:group:app.* --allow Write:topic:dlq.app --allow AlterConfigs:topic:dlq.managed", `exit 0`)
+		for user, flags := range map[string]string{"writer": "", "reader": " --read-only"} {
+			w.expect(t.Context(), "users add "+user+" --file $DIR/"+user+flags, `exit 0`)
+			w.expect(t.Context(), "configs --command-config $DIR/"+user+" --alter --group "+user+".jobs --add-config share.auto.offset.reset=earliest", `(?is)authoriz.*exit 1`)
+		}
 		for _, step := range [][2]string{
 			{"app.jobs --add-config share.auto.offset.reset=earliest", `exit 0`},
 			{"other.jobs --add-config share.auto.offset.reset=earliest", `(?i)authoriz`},

@@ -40,7 +40,7 @@ for what ottla configs and ottla acls do, and keep no state of their own.`,
 		Long: `Create a SCRAM user with a random password, and print its client file, which has the only copy of that password.
 
 The user may create, write and read the topics whose names begin with the prefix, and use such groups and transactional ids.
-It may configure those groups, but not delete or reconfigure a topic. --allow grants more, as ottla acls can later. In its
+It may not delete a topic, or reconfigure a topic or a group. --allow grants more, as ottla acls can later. In its
 NAME, a final * makes a prefix, and * alone stands for all names.
 
 The file of --client connect is Java's, with the login repeated for a Kafka Connect worker's producers, consumers and admin
@@ -146,11 +146,11 @@ func prefixGrants(cmd *cobra.Command, user string) (*aclEntries, error) {
 	allow(acl.ResourceTopic, prefix, acl.Read, acl.Describe, acl.DescribeConfigs)
 	if isReadOnly, _ := cmd.Flags().GetBool("read-only"); isReadOnly {
 		// Read on the writer's groups would let this user move their offsets.
-		allow(acl.ResourceGroup, user+".", acl.Read, acl.Describe, acl.DescribeConfigs, acl.AlterConfigs)
+		allow(acl.ResourceGroup, user+".", acl.Read, acl.Describe, acl.DescribeConfigs)
 		return all, nil
 	}
 	allow(acl.ResourceTopic, prefix, acl.Write, acl.Create)
-	allow(acl.ResourceGroup, prefix, acl.Read, acl.Describe, acl.DescribeConfigs, acl.AlterConfigs)
+	allow(acl.ResourceGroup, prefix, acl.Read, acl.Describe, acl.DescribeConfigs)
 	allow(acl.ResourceTransactionalID, prefix, acl.Write, acl.Describe)
 	return all, nil
 }
