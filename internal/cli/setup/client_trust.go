@@ -33,8 +33,9 @@ func (d *directory) planClientFiles(paths []string) error {
 			return fmt.Errorf("--clients: %w. Nothing was changed", err)
 		}
 		if !found {
-			return fmt.Errorf("--clients %s has no CA of this cluster, neither inline nor as a PEM file without a key. If a client file refers to a PEM file, name that; "+
-				"into a JKS or PKCS12 store, import %s with keytool. Nothing was changed", path, d.file(caFile))
+			return fmt.Errorf("--clients %s has no CA of this cluster, neither inline in properties or JSON nor as a PEM file without a key. "+
+				"If a client file refers to a PEM file, name that; into a JKS or PKCS12 store, import %s with keytool; "+
+				"edit any other format by hand. Nothing was changed", path, d.file(caFile))
 		}
 	}
 	return nil
@@ -72,6 +73,9 @@ func (d *directory) planClientFile(path string) (isClientFile bool, _ error) {
 	if err != nil {
 		return false, fmt.Errorf("look for this cluster's CA: %w; make that file readable, or move it away", err)
 	}
+	if isContainer(text) {
+		return false, nil
+	}
 	updated, isClientFile := d.withClientTrust(text)
 	isSame := func(other string) bool {
 		otherInfo, err := os.Stat(other)
@@ -85,13 +89,25 @@ func (d *directory) planClientFile(path string) (isClientFile bool, _ error) {
 	return isClientFile, nil
 }
 
+// nestedTrust matches an inline trust store that is indented, as in YAML.
+var nestedTrust = regexp.MustCompile(`(?m)^[ \t]+[\w.-]*` + regexp.QuoteMeta(inlineTrust) + `\s*[=:]`)
+
+// isContainer reports whether a file only encloses a client file, as an archive or a Kubernetes manifest does. An edit would damage it.
+func isContainer(text []byte) bool {
+	text = config.Editable(text)
+	return bytes.Contains(text, []byte{0}) || nestedTrust.Match(text)
+}
+
+// pemEnd matches the end of a PEM text. A CA that is appended to anything else would land outside the quotes of a script or of TOML.
+var pemEnd = regexp.MustCompile(`-----(\s|#.*)*$`)
+
 // jsonTrust matches an inline trust store in JSON, under the key of librdkafka or of Java, and captures its value.
 var jsonTrust = regexp.MustCompile(`(?:ssl\.ca\.pem|ssl\.truststore\.certificates)"\s*:\s*("(?:\\.|[^"\\])*")`)
 
 // withClientTrust edits each trust store of a file that has a CA of the cluster. The file is JSON, PEM or properties.
 func (d *directory) withClientTrust(text []byte) (_ []byte, isClientFile bool) {
 	update := func(store string) (_ string, hasChanged bool) {
-		if !slices.ContainsFunc(authoritiesIn([]byte(store)), d.CAs.has) {
+		if !slices.ContainsFunc(authoritiesIn([]byte(store)), d.CAs.has) || !pemEnd.MatchString(store) {
 			return store, false
 		}
 		isClientFile = true

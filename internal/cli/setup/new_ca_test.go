@@ -259,12 +259,16 @@ func TestClientFilesKeepAllButTheOldCA(t *testing.T) {
 	updated := map[string]string{
 		filepath.Join(m.cluster, "both.properties"): login + inlineTrust + "=" + certs.PropertyValue([]byte(own+standbyPEM)) + "\n",
 		filepath.Join(m.cluster, "one-line.conf"):   login + inlineTrust + "=" + strings.ReplaceAll(own+standbyPEM, "\n", " ") + "\n",
-		filepath.Join(m.cluster, "both.ca.pem"):     login + own + standbyPEM,
+		filepath.Join(m.cluster, "both.ca.pem"):     login + own + standbyPEM + "\n# the end\n",
 		filepath.Join(elsewhere, "app.pem"):         login + standbyPEM + own,
 	}
 	kept := map[string]string{
 		filepath.Join(m.cluster, "standby.pem"):   standbyPEM,
 		filepath.Join(m.cluster, "key-store.pem"): read(t, m.source(keyStoreFile)) + own,
+		filepath.Join(m.cluster, "backup.tar"):    "app.properties\x00\x00\n" + inlineTrust + "=" + certs.PropertyValue([]byte(own)) + "\n\x00\x00",
+		filepath.Join(m.cluster, "secret.yaml"):   "data:\n  app.properties: |\n    " + inlineTrust + "=" + strings.ReplaceAll(own, "\n", " ") + "\n",
+		filepath.Join(m.cluster, "app.toml"):      fmt.Sprintf("%s = %q\n", inlineTrust, own),
+		filepath.Join(m.cluster, "deploy.sh"):     "cat >ca.pem <<END\n" + own + "END\n",
 	}
 	for _, files := range []map[string]string{updated, kept} {
 		for path, text := range files {
