@@ -156,11 +156,16 @@ func (d *directory) prepare(ctx context.Context, r *request, now time.Time) (err
 		return err
 	}
 	d.plan.writeIfMissing(d.file(".gitignore"), []byte(ignoredByGit), 0o644)
+	d.planGrownFile()
+	return d.planFiles(r, model, now)
+}
+
+// planGrownFile marks the only controller of a cluster that has further hosts.
+func (d *directory) planGrownFile() {
 	if d.isSingle() && len(d.Hosts) > 1 {
 		const why = "While this file exists, install.sh does not let this host found the cluster without asking other controllers.\n"
 		d.plan.writeIfMissing(d.file(d.Hosts[0].Name, grownFile), []byte(why), 0o644)
 	}
-	return d.planFiles(r, model, now)
 }
 
 // planFiles ends with ca.pem, which so keeps a dropped CA until no key of that CA is left to recognize.

@@ -77,6 +77,7 @@ func (d *directory) planRemoval(name string) (changed []string, err error) {
 	if _, err := d.planWithout(gone, d.file(adminFile), "bootstrap.servers", brokers); err != nil {
 		return nil, err
 	}
+	d.planGrownFile()
 	text, err := json.MarshalIndent(d.layout, "", "  ")
 	d.plan.write(d.file(layoutFile), append(text, '\n'), 0o644)
 	return changed, err
