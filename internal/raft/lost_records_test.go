@@ -132,8 +132,12 @@ func forEachLoss(t *testing.T, brokers int, test func(s *soleVoter, committed in
 func (s *soleVoter) recoverFrom(others ...*recovery.Survivor) *recovery.Plan {
 	plan, err := recovery.NewPlan(s.survivor(s.voter), others, s.voter.cfg.Listeners)
 	s.must(err)
-	s.must(plan.Run(s.voter.node, s.voter.cfg.SegmentOptions(), "/backup"))
+	backup := filepath.Join(s.voter.cfg.LogDir(), "backup") // where a user without another writable place gets it
+	s.must(plan.Run(s.voter.node, s.voter.cfg.SegmentOptions(), backup))
 	s.must(s.restart())
+	if files, err := s.voter.node.FS().ReadDir(backup); len(files) == 0 {
+		s.Errorf("the backup is gone: %v", err)
+	}
 	if !s.leads(nil) {
 		s.Fatal("the recovered voter does not lead")
 	}

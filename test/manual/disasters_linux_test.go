@@ -15,7 +15,7 @@ func TestPageOnALostQuorum(t *testing.T) {
 	n.newMachine("kafka-2")
 	n.newMachine("kafka-3")
 	n.admin("ssh kafka-1 systemctl stop ottla & ssh kafka-4 systemctl stop ottla; wait")
-	n.admin(`ssh kafka-1 'mount -t tmpfs tmpfs /mnt; mount -t tmpfs tmpfs /var/tmp; mkdir /mnt/kafka-4'
+	n.admin(`ssh kafka-1 'mount -t tmpfs tmpfs /mnt; mkdir /mnt/kafka-4'
 		ssh kafka-4 tar -C /var/lib/ottla -c meta.properties __cluster_metadata-0 | ssh kafka-1 tar -C /mnt/kafka-4 -x`)
 	n.follow(heading, 0, `node \d|offset \d+`)
 	n.follow(heading, 1)

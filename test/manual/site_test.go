@@ -93,7 +93,6 @@ func (s *site) localize(id int, text string) string {
 		"=:9095", fmt.Sprintf("=kafka-%d:9095", id),
 		"/var/lib/ottla", s.path(id, "data"),
 		"/etc/ottla", s.path(id, ""),
-		"/var/tmp", s.path(id, ""),
 		"/mnt/kafka-4", s.path(4, "data"),
 	).Replace(text)
 	text = strings.NewReplacer(s.addresses...).Replace(text)

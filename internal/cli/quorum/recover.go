@@ -63,7 +63,7 @@ If the only voter has lost committed records, pass the brokers' directories to g
 	}
 	f := cmd.Flags()
 	f.StringP("config", "c", "", "the properties `file` of the controller that continues")
-	f.String("backup", "", "a new `directory` for the backup of its metadata log (default: next to its metadata directory)")
+	f.String("backup", "", "a new `directory` for the backup of its metadata log (default: next to its metadata directory, or inside the log if that place is not writable)")
 	f.Bool("new-addresses", false, "the voters have their data, but a majority of them has new host names or ports")
 	f.Bool("execute", false, "carry out the plan")
 	return command.Declare(cmd, command.Changes)
@@ -103,7 +103,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	}
 	backup := command.Text(cmd, "backup")
 	if backup == "" {
-		backup = filepath.Clean(cfg.MetadataLogDir) + "-before-recovery-" + e.Now().UTC().Format("20060102T150405Z")
+		backup = defaultBackup(cfg.MetadataLogDir, e.Now())
 	}
 	if err := printSurvivors(s.Out, plan, all); err != nil {
 		return err
@@ -129,6 +129,16 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. Format lost controllers before they start again.\n", cfg.NodeID)
 	fmt.Fprintf(s.Out, "\n%s\n", lostBrokersWarning)
 	return nil
+}
+
+// defaultBackup avoids the top of the metadata directory, where a broker takes every directory for a partition.
+func defaultBackup(metadataDir string, now time.Time) string {
+	name := "before-recovery-" + now.UTC().Format("20060102T150405Z")
+	metadataDir = filepath.Clean(metadataDir)
+	if real.IsWritable(filepath.Dir(metadataDir)) {
+		return metadataDir + "-" + name
+	}
+	return filepath.Join(raftlog.Dir(metadataDir), name) // as for the node's user, beside /var/lib/ottla
 }
 
 // planRecovery plans the recovery of the first survivor.

@@ -131,7 +131,7 @@ func (p *Plan) Run(e env.Env, o raftlog.SegmentOptions, backup string) error {
 		return fmt.Errorf("make a backup: %w", err)
 	}
 	if p.LogSource != p.Node {
-		if err := removeContents(p.Node.fsys, logDir); err != nil {
+		if err := removeFiles(p.Node.fsys, logDir); err != nil {
 			return err
 		}
 		if err := copyDir(p.LogSource.fsys, raftlog.Dir(p.LogSource.Dir), p.Node.fsys, logDir, quorumstate.FileName); err != nil {
@@ -232,11 +232,13 @@ func copyFile(sourceFS env.FS, source string, targetFS env.FS, target string) er
 	return targetFS.Rename(part, target)
 }
 
-// removeContents durably deletes everything in dir, but not dir itself.
-func removeContents(fsys env.FS, dir string) error {
+// removeFiles durably deletes the files in dir. A directory in it may be a backup, and stays.
+func removeFiles(fsys env.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	for _, entry := range entries {
-		err = errors.Join(err, fsys.RemoveAll(filepath.Join(dir, entry.Name())))
+		if !entry.IsDir() {
+			err = errors.Join(err, fsys.Remove(filepath.Join(dir, entry.Name())))
+		}
 	}
 	return errors.Join(err, fsys.SyncDir(dir))
 }
