@@ -29,10 +29,12 @@ func TestARemovedHostLeavesAllLists(t *testing.T) {
 func TestTheLastControllerDoesNotFoundTheClusterAgain(t *testing.T) {
 	dir := newCluster(t, "a b c d")
 	mark := filepath.Join(dir, "b", grownFile)
-	if runIn(t, dir, "--remove a"); exists(mark) {
+	runIn(t, dir, "--remove a")
+	if exists(mark) {
 		t.Error("one of two controllers is marked")
 	}
-	if runIn(t, dir, "--remove c"); !exists(mark) {
+	runIn(t, dir, "--remove c")
+	if !exists(mark) {
 		t.Error("a new machine for b would found an empty cluster beside d")
 	}
 }
