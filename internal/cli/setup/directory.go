@@ -71,6 +71,7 @@ type directory struct {
 
 	step                string // of --new-ca
 	isRepeated          bool
+	hasOtherClients     bool     // the step has got --clients
 	outdated, unchecked []string // the nodes that trust an old CA, and the skipped ones
 	clientFiles         []string // those that this run changes
 	warnings            []string

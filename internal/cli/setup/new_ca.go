@@ -65,6 +65,7 @@ func (d *directory) takeStep(ctx context.Context, r caRequest, now time.Time) er
 		return err
 	}
 	d.step, d.isRepeated = r.step, r.step == d.CAs.Step
+	d.hasOtherClients = len(r.clientPaths) > 0
 	var err error
 	switch {
 	case r.step != stepTrust:
@@ -106,6 +107,9 @@ func (d *directory) printStep(w io.Writer) {
 	fmt.Fprint(w, "\nRun these commands, for the hosts in any order. No node needs a restart.\n\n")
 	d.printInstallation(w, hosts)
 	fmt.Fprintf(w, "\n%s\n", afterTheHosts[d.step])
+	if d.hasOtherClients {
+		fmt.Fprintln(w, "Give that command the same --clients, or those files keep the old CA.")
+	}
 }
 
 var afterTheHosts = map[string]string{
