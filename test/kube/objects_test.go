@@ -14,8 +14,8 @@ image: {repository: localhost/ottla, tag: "1.10", pullSecrets: ["true"]}
 replicas: 4
 storage: {size: 1.5Ti, class: "123"}
 shareHosts: true
-settings: {log.retention.bytes: 10000000000, ottla.balancer.enable: true, ottla.topic.protected.regex: "a: \\d+ #\n$(POD_INDEX)"}
-restart: 7
+settings: {log.retention.bytes: 10000000000, ottla.balancer.enable: true, removed: null, ottla.topic.protected.regex: "a: \\d+ #\n$(POD_INDEX)"}
+restart: 1799505900
 ignoreTopics: 'scratch-"\d+'
 external:
   type: LoadBalancer
@@ -47,7 +47,9 @@ func TestObjects(t *testing.T) {
 		r.sh(`h lint --strict "$KUBE_CHART" ` + values)
 		r.sh(render+" >a.yaml; "+render+" | cmp - a.yaml; kubectl create -f a.yaml --dry-run=server --validate=strict --warnings-as-errors", kinds...)
 	}
-	r.sh(`h template no "$KUBE_CHART" -f all.yaml`, `ipAddresses: \["192.0.2.1","2001:db8::1"\]`, `bytes\\":\\"10000000000`, "alert: OttlaNodeDown")
+	r.sh(`h template no "$KUBE_CHART" -f all.yaml`, `ipAddresses: \["192.0.2.1","2001:db8::1"\]`, `restart":"1799505900"`,
+		`bytes\\":\\"10000000000`, "alert: OttlaNodeDown")
+	r.sh(`h template no "$KUBE_CHART" -f all.yaml | grep -c '\\"removed' || true`, `(?m)^0$`)
 }
 
 func TestObjectsOfBadValues(t *testing.T) {

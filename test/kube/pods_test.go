@@ -40,6 +40,7 @@ func TestPods(t *testing.T) {
 		}
 	})
 	tr.planned("3, 4, 3 and 4 pods", r.resize)
+	tr.planned("A shrink is killed, and rolled back", r.abandonAShrink)
 	tr.planned("A bad setting, and helm rollback", r.rollBack)
 	tr.planned("Three evictions", r.evict)
 	tr.planned("A topic with one replica holds the roll", r.holdTheRoll)
@@ -131,12 +132,30 @@ func (r *release) resize() {
 	r.expectUntouched(before, 0, 1, 2)
 }
 
-func (r *release) rollBack() {
-	before := r.lives(0, 1, 2)
-	r.upgrade(`--set-json 'settings={"num.io.threads": "many"}'`)
-	r.jobSays(`(?s)Waiting for pod ottla-3: it has exited.*helm rollback.*num.io.threads`)
+// abandonAShrink kills the Job while a throttle keeps a move going, so that the Job cannot cancel it.
+func (r *release) abandonAShrink() {
+	const rates = "ottla configs --alter --entity-type brokers --entity-default "
+	r.sh(`ottla topics --create --topic bulk --replica-assignment 3
+		head -c 30000000 /dev/urandom | base64 -w 1000 | ottla console-producer --topic bulk
+		` + rates + "--add-config leader.replication.throttled.rate=100000,follower.replication.throttled.rate=100000")
+	r.upgrade("--set replicas=3")
+	r.await("ottla reassign-partitions --list", "bulk-0")
+	r.sh("k delete job --cascade=orphan " + r.job + `; on-node 1 'kill -9 $(pgrep -f "^ottla kubernetes apply")'`)
 	r.change("h rollback ottla")
 	r.awaitJob()
+	r.jobSays("Cancelled the moves off broker 3")
+	r.sh("ottla reassign-partitions --list; ottla get-offsets --topic bulk", "No partition reassignments", "bulk:0:40000")
+	r.sh("ottla topics --delete --topic bulk; " + rates + "--delete-config leader.replication.throttled.rate,follower.replication.throttled.rate")
+}
+
+func (r *release) rollBack() {
+	before := r.lives(0, 1, 2)
+	for _, key := range []string{"num.io.threads", "log.retention.hour"} {
+		r.upgrade(`--set-json 'settings={"` + key + `": "many"}'`)
+		r.jobSays(`(?s)Waiting for pod ottla-3: it has exited.*helm rollback.*` + key)
+		r.change("h rollback ottla")
+		r.awaitJob()
+	}
 	r.expectUntouched(before, 0, 1, 2)
 }
 
@@ -217,7 +236,7 @@ func (r *release) foundAnew() {
 	r.sh("k scale statefulset ottla --replicas 4")
 	r.await("k logs ottla-3", "founded anew")
 	r.await("k logs --tail -1 ottla-1; k logs --tail -1 ottla-2", "Refusing a node that knows none of the controllers' directories")
-	r.sh("ottla health", "3 of 3 brokers")
+	r.sh("! ottla health", "3 of 3 voters; 3 of 4 brokers serving; 0 partitions", "Broker 3 is fenced")
 	r.sh("k delete pod ottla-3")
 	if after := r.sh(logs); after != before {
 		r.t.Errorf("the logs of pod 3 have changed:\n%s\nBefore:\n%s", after, before)

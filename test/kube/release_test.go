@@ -96,7 +96,7 @@ func match(output string, patterns []string) error {
 func (r *release) change(script string) string {
 	r.t.Helper()
 	output := r.sh(script)
-	r.job = r.sh(`k get statefulset ottla -o json | jq -j '.metadata.annotations["ottla.io/goal"] | fromjson | .job'`)
+	r.job = r.sh(`k get statefulset ottla -o 'jsonpath={.metadata.annotations.ottla\.io/job}'`)
 	return output
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/kubeapi"
 )
@@ -21,7 +22,7 @@ type metadata struct {
 	UID               string            `json:"uid,omitempty"`
 	ResourceVersion   string            `json:"resourceVersion,omitempty"` // a patch with it fails if the object has changed since
 	Generation        int64             `json:"generation,omitempty"`
-	DeletionTimestamp string            `json:"deletionTimestamp,omitempty"`
+	DeletionTimestamp time.Time         `json:"deletionTimestamp,omitzero"` // the end of the grace period
 	Labels            map[string]string `json:"labels,omitempty"`
 	Annotations       map[string]string `json:"annotations,omitempty"`
 }

@@ -37,6 +37,9 @@ func newConfigure() *cobra.Command {
 		if err := json.Unmarshal([]byte(os.Getenv("POD_SETTINGS")), &n.overrides); err != nil {
 			return fmt.Errorf("read the pod's annotation ottla.io/settings: %w", err)
 		}
+		if err := n.refuseUnknownSettings(); err != nil {
+			return err
+		}
 		return errors.Join(
 			os.WriteFile(filepath.Join(configDir, "server.properties"), n.settings(), 0o640),
 			os.WriteFile(filepath.Join(configDir, "admin.properties"), setup.NodeClientFile(n.voterHosts()), 0o640))
@@ -68,6 +71,19 @@ func (n node) settings() []byte {
 		text = config.ReplaceProperty(text, key, config.EscapeKey(key)+"="+config.EscapeProperty(changes[key])+"\n")
 	}
 	return text
+}
+
+// refuseUnknownSettings stops a roll at a misspelt key, of which the server would only warn.
+func (n node) refuseUnknownSettings() error {
+	var problems []error
+	if cfg, err := config.Load("settings", n.settings()); err == nil { // the server, which has more variables, reports the other problems
+		for _, setting := range cfg.Ignored() {
+			if setting.Status == config.Unknown {
+				problems = append(problems, fmt.Errorf("the chart's value settings has an unknown key: %s", setting.Reason))
+			}
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // externalListener returns the settings of a second listener like CLIENTS.

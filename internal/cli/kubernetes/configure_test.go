@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -65,5 +66,18 @@ func TestSettingsOfPods(t *testing.T) {
 		if _, err := config.Load("server.properties", c.node.settings()); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestAMisspeltSettingIsRefused(t *testing.T) {
+	n := node{release: shop, external: []string{"a:1"}, overrides: map[string]string{
+		"log.retention.hours": "1", "rsm.config.storage.s3.region": "west", "listener.name.clients.max.connections": "9", "num.network.threads": "3",
+	}}
+	if err := n.refuseUnknownSettings(); err != nil {
+		t.Error(err)
+	}
+	n.overrides["log.retention.hour"] = "1"
+	if err := n.refuseUnknownSettings(); err == nil || !strings.Contains(err.Error(), "is it log.retention.hours?") {
+		t.Error(err)
 	}
 }

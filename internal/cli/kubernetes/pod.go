@@ -41,7 +41,7 @@ type containerState struct {
 }
 
 func (p pod) exists() bool     { return p.Metadata.UID != "" }
-func (p pod) isStopping() bool { return p.Metadata.DeletionTimestamp != "" }
+func (p pod) isStopping() bool { return !p.Metadata.DeletionTimestamp.IsZero() }
 func (p pod) revision() string { return p.Metadata.Labels["controller-revision-hash"] }
 
 // isReady reads the pod's condition. Its container stays ready when its host dies, because only the kubelet reports that.
@@ -65,8 +65,10 @@ func (p pod) trouble() string {
 	switch {
 	case !p.exists():
 		return "it does not exist yet. If that lasts, kubectl describe statefulset says why"
+	case p.isStopping() && time.Now().Before(p.Metadata.DeletionTimestamp):
+		return "it is stopping"
 	case p.isStopping():
-		return fmt.Sprintf("it is stopping on host %s. Only if that host is gone for good, run kubectl delete node %[1]s", p.Spec.NodeName)
+		return fmt.Sprintf("it is stopping on host %s, and is overdue. Only if that host is gone for good, run kubectl delete node %[1]s", p.Spec.NodeName)
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == "PodScheduled" && c.Status == "False" {

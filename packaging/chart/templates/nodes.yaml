@@ -3,7 +3,9 @@
 {{- $selector := dict "matchLabels" (dict "ottla.io/cluster" $name) | toJson }}
 {{- $restart := kindIs "string" .Values.restart | ternary .Values.restart (toJson .Values.restart) }}{{/* toString would spell a large number differently once Helm has stored it */}}
 {{- $settings := dict }}
-{{- range $key, $value := .Values.settings }}{{ $_ := kindIs "string" $value | ternary $value (toJson $value) | set $settings $key }}{{ end -}}
+{{- range $key, $value := .Values.settings }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := kindIs "string" $value | ternary $value (toJson $value) | set $settings $key }}{{ end }}
+{{- end -}}
 # Nothing in this chart is random or looked up, so each rendering is the same. The Job makes the cluster's id and keys.
 apiVersion: apps/v1
 kind: StatefulSet
