@@ -82,10 +82,16 @@ func TestTrackingCostsTheSameBesideManyOpenTransactions(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		tracker := NewTracker(nil)
+		commits := int64(0)
 		for _, b := range batches {
-			_, _ = tracker.Track(b)
+			if marker, _ := tracker.Track(b); marker != nil {
+				commits++
+			}
 		}
 		runtime.ReadMemStats(&after)
+		if commits != transactions || len(tracker.Open()) > 0 {
+			t.Errorf("of %d transactions, %d have committed, and %d are open", transactions, commits, len(tracker.Open()))
+		}
 		return after.TotalAlloc - before.TotalAlloc
 	}
 	if few, many := bytesFor(300), bytesFor(3000); many > 15*few {

@@ -3,6 +3,7 @@ package txn
 import (
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -161,5 +162,15 @@ func TestOnlyAnEmptyStateStoresNoListOfPartitions(t *testing.T) {
 		if err := coordinator.DecodeValue(v, stateOf(s, 5).encode(2)); err != nil || (v.TransactionPartitions == nil) != (s == empty) {
 			t.Errorf("%v: %#v, %v", s, v.TransactionPartitions, err)
 		}
+	}
+}
+
+// The write of the next state may be refused. A list with room to spare would then keep the new partition, and lose an old one.
+func TestAnAdditionLeavesTheStoredListAlone(t *testing.T) {
+	stored := stateOf(ongoing, 5)
+	stored.partitions = slices.Grow([]Partition{{"t", 1}, {"t", 2}}, 2)
+	next, err := stored.addPartitions(input{level: version2}, stored.producer, []Partition{{"t", 0}}, version2)
+	if err != nil || len(next.partitions) != 3 || !slices.Equal(stored.partitions, []Partition{{"t", 1}, {"t", 2}}) {
+		t.Errorf("the stored list is %v, and the next state %v: %v", stored.partitions, next, err)
 	}
 }
