@@ -30,6 +30,8 @@ type Wait struct {
 	Producer int64 `json:"-"`
 	// HoldsAll is set if the wait can stop any member, and not only the awaited one. It stays on the coordinator.
 	HoldsAll bool `json:"-"`
+	// MayHaveCrashed is set if a rebalance waits for a member that has sent no heartbeat since it began. It stays on the coordinator.
+	MayHaveCrashed bool `json:"-"`
 }
 
 // LongWait returns the group's longest wait if that has lasted BehindAfter, or else nil.

@@ -101,7 +101,10 @@ func (g *classicGroup) eachWait(nowMs int64, visit func(condition.Wait)) {
 		switch {
 		case m.pendingJoinResponse != nil, m.pendingSyncResponse != nil: // the member waits for the group
 		case g.state == preparingRebalance:
-			visit(condition.Wait{For: condition.AwaitsJoin, Since: since, Left: g.joinTimer.Left(), Member: m.owner(), HoldsAll: true})
+			visit(condition.Wait{
+				For: condition.AwaitsJoin, Since: since, Left: g.joinTimer.Left(), Member: m.owner(), HoldsAll: true,
+				MayHaveCrashed: m.sessionTimer.Elapsed() >= since,
+			})
 		case hasToSync && g.isLeader(m.id):
 			visit(condition.Wait{For: condition.AwaitsAssignment, Since: since, Left: g.syncTimer.Left(), Member: m.owner(), HoldsAll: true})
 		case hasToSync:

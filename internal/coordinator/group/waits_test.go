@@ -71,6 +71,22 @@ func TestAClassicGroupNamesTheMemberThatDoesNotRejoin(t *testing.T) {
 	c.expect(c.waits(), "")
 }
 
+func TestAHeartbeatShowsThatAnAwaitedMemberHasNotCrashed(t *testing.T) {
+	c := newClients(t)
+	var awaited, joiner sender
+	c.joinAs(&awaited)
+	c.syncAs(awaited, nil, nil)
+	c.joinAs(&joiner)
+	c.clock.advance(minWait)
+	if w := c.progress().Waits[0]; !w.MayHaveCrashed {
+		t.Errorf("without a heartbeat: %+v", w)
+	}
+	c.classicBeat(awaited)
+	if w := c.progress().Waits[0]; w.MayHaveCrashed {
+		t.Errorf("after a heartbeat: %+v", w)
+	}
+}
+
 func TestAConsumerGroupNamesTheMemberThatKeepsAPartition(t *testing.T) {
 	c := newClients(t)
 	a, b := sender{member: "a"}, sender{member: "b"}

@@ -14,18 +14,18 @@ const maxWaits = 5
 
 // unhindered returns for how much of the time in which a backlog has waited its owner was free to read it.
 //
-// A short wait for the owner itself excuses nothing. In a crash loop, each rebalance waits for the member that the record
-// has just ended, until its session times out.
+// A short wait for an owner that may have crashed excuses nothing. In a crash loop, each rebalance waits for the member that
+// the record has just ended, until its session times out.
 func unhindered(g condition.GroupProgress, b condition.Backlog, waited time.Duration) time.Duration {
 	isForOwner := func(w condition.Wait) bool { return w.Member.Member != "" && w.Member.Member == b.Owner.Member }
-	isOwnerAwaited := slices.ContainsFunc(g.Waits, isForOwner)
+	isOwnerGone := slices.ContainsFunc(g.Waits, func(w condition.Wait) bool { return isForOwner(w) && w.MayHaveCrashed })
 	free := waited
 	for _, w := range g.Waits {
 		switch {
 		case !w.HoldsAll && !isForOwner(w) && b.Owner.Member != "":
 		case w.Since >= condition.BehindAfter:
 			return 0
-		case !isOwnerAwaited:
+		case !isOwnerGone:
 			free = min(free, waited-w.Since)
 		}
 	}
