@@ -129,5 +129,8 @@ func heldJobs(h condition.Hold) string {
 }
 
 func worker(w condition.Owner) string {
+	if w.Member == "" {
+		return "a worker"
+	}
 	return fmt.Sprintf("worker %q%s%s", w.Member, labelled(" of client ", quoted(w.Client)), labelled(" at ", strings.TrimPrefix(w.Host, "/")))
 }

@@ -99,7 +99,29 @@ func (d *groupDescriber) groupProgress(ctx context.Context) *condition.GroupProg
 	if err != nil || len(survey.Groups) == 0 {
 		return nil
 	}
+	if d.out.MembersHidden {
+		hideMembers(&survey.Groups[0])
+	}
 	return &survey.Groups[0]
+}
+
+// hideMembers removes the ids, the addresses and the words of a group's members.
+func hideMembers(g *condition.GroupProgress) {
+	g.LastReason = ""
+	for k := range g.Backlogs {
+		g.Backlogs[k].Owner = condition.Owner{}
+	}
+	for k := range g.Waits {
+		g.Waits[k].Member = condition.Owner{}
+	}
+	for k, d := range g.Dropouts {
+		g.Dropouts[k] = condition.Dropout{Count: d.Count, HasLeft: d.HasLeft, MaxPoll: d.MaxPoll}
+	}
+	if g.Queue != nil {
+		for k := range g.Queue.Holds {
+			g.Queue.Holds[k].Worker = condition.Owner{}
+		}
+	}
 }
 
 // annotate adds the owner, and whether the group is stuck there.

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,20 +14,25 @@ func TestAGroupThatWaitsIsNotStuck(t *testing.T) {
 	wait := func(member string, since time.Duration, holdsAll bool) condition.GroupProgress {
 		return condition.GroupProgress{Waits: []condition.Wait{{Member: condition.Owner{Member: member}, Since: since, HoldsAll: holdsAll}}}
 	}
+	crashed := wait("owner", short, true)
+	crashed.Waits[0].MayHaveCrashed = true
 	for name, c := range map[string]struct {
 		group   condition.GroupProgress
 		isStuck bool
 	}{
-		"a rebalance waits for another member":      {wait("other", long, true), false},
-		"it has done so for most of the time":       {wait("other", short, true), false},
-		"it has only just begun to":                 {wait("other", 10*time.Second, true), true},
-		"a rebalance waits for the owner":           {wait("owner", long, true), false},
-		"the owner has crashed at the record again": {wait("owner", short, true), true},
-		"a transaction has the offsets":             {wait("", long, true), false},
-		"the owner is silent":                       {wait("owner", long, false), false},
-		"another member is silent":                  {wait("other", long, false), true},
-		"a long wait has just ended":                {condition.GroupProgress{ResumedAgo: new(short)}, false},
-		"it has ended a minute ago":                 {condition.GroupProgress{ResumedAgo: new(time.Minute)}, true},
+		"a rebalance waits for another member":        {wait("other", long, true), false},
+		"it has done so for most of the time":         {wait("other", short, true), false},
+		"it has only just begun to":                   {wait("other", 10*time.Second, true), true},
+		"a rebalance waits for the owner":             {wait("owner", long, true), false},
+		"the owner has crashed at the record again":   {crashed, true},
+		"the owner hangs in a young rebalance":        {wait("owner", short, true), false},
+		"it has stood still for a minute before that": {wait("owner", 30*time.Second, true), true},
+		"it keeps a partition that it must give up":   {wait("owner", short, false), false},
+		"a transaction has the offsets":               {wait("", long, true), false},
+		"the owner is silent":                         {wait("owner", long, false), false},
+		"another member is silent":                    {wait("other", long, false), true},
+		"a long wait has just ended":                  {condition.GroupProgress{ResumedAgo: new(short)}, false},
+		"it has ended a minute ago":                   {condition.GroupProgress{ResumedAgo: new(time.Minute)}, true},
 	} {
 		b := condition.Backlog{Topic: "t", Still: long, OwnerStill: long, Owner: condition.Owner{Member: "owner"}}
 		c.group.Members = 2
@@ -51,5 +57,18 @@ func TestWhichWaitsAReaderGets(t *testing.T) {
 	all, _ = reportedWaits(g, nil, func(topic string) bool { return topic != "secret" })
 	if len(all) != maxWaits || all[0].Member != (condition.Owner{}) {
 		t.Errorf("a reader who may not see the members gets %+v", all)
+	}
+}
+
+func TestHiddenMembersLeaveNoTraceInAGroupsProgress(t *testing.T) {
+	owner := condition.Owner{Member: "secret", Client: "secret", Host: "secret"}
+	g := condition.GroupProgress{
+		LastReason: "member secret joined", Backlogs: []condition.Backlog{{Owner: owner}, {Owner: owner, IsStuck: true}},
+		Waits: []condition.Wait{{Member: owner}}, Queue: &condition.Queue{Holds: []condition.Hold{{Worker: owner}}},
+		Dropouts: []condition.Dropout{{Client: "secret", Address: "secret", Reason: "secret", Count: 2}},
+	}
+	hideMembers(&g)
+	if text := fmt.Sprintf("%+v %+v", g, g.Queue); strings.Contains(text, "secret") || !g.Backlogs[1].IsStuck || g.Dropouts[0].Count != 2 {
+		t.Error(text)
 	}
 }
