@@ -70,10 +70,12 @@ func (t *groupTool) explain(ctx context.Context, id string) error {
 	}
 	v := views[0]
 	fmt.Fprintf(t.Out, "%q is a %s group in state %s. Members: %d. Coordinator: broker %d.\n", id, t.typeOf(v), v.state, len(v.members), v.coordinator.ID)
-	printHistory := t.startHistory(ctx, v)
-	defer printHistory()
+	progress := t.startProgress(ctx, v)
+	defer func() { t.printHistory(ctx, progress()) }()
 	reasons, err := t.stateReasons(ctx, v)
-	if t.printSome(reasons); err != nil {
+	t.printSome(reasons)
+	t.printWaits(v, progress())
+	if err != nil {
 		return err
 	}
 	if t.kind != shareKind {

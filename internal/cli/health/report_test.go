@@ -27,3 +27,15 @@ func TestTheCommandThatSkipsARecordNamesTheSurveyedCluster(t *testing.T) {
 		t.Errorf("the report lacks %q:\n%s", want, &out)
 	}
 }
+
+func TestOnlyATableWithABlockedGroupHasAdvice(t *testing.T) {
+	for _, isBlocked := range []bool{false, true} {
+		s := Survey{Survey: new(survey.Survey)}
+		s.Groups = []condition.GroupProgress{{ID: "ledger", Members: 1, Backlogs: []condition.Backlog{{Topic: "payments", IsBlocked: isBlocked}}}}
+		var out strings.Builder
+		s.Report(new(cobra.Command)).Print(&out)
+		if strings.Contains(out.String(), "read the log of its producer") != isBlocked {
+			t.Errorf("blocked is %v:\n%s", isBlocked, &out)
+		}
+	}
+}

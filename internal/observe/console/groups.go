@@ -33,7 +33,7 @@ func (r *request) listGroups(l list[inspect.ListedGroup], f inspect.Filter) grou
 		if f.Of.Topic != "" {
 			g = withinTopic(g, f.Of.Topic)
 		}
-		f.Troubles[g.ID], _, _ = strings.Cut(troubleOf(g), " for ") // the group's page names the member or the transaction
+		f.Troubles[g.ID] = brief(troubleOf(g))
 	}
 	return l.gather(r, inspect.Groups, f, r.unfencedBrokers(), group.OffsetsTopic)
 }
@@ -61,6 +61,12 @@ func troubleOf(g condition.GroupProgress) string {
 		return "keeps rebalancing"
 	}
 	return diagnosis.WaitState(g)
+}
+
+// brief leaves out the member or the transaction that a group waits for, which the banner of the group's page names.
+func brief(trouble string) string {
+	state, _, _ := strings.Cut(trouble, " for ")
+	return state
 }
 
 type groupPage struct {

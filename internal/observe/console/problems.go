@@ -40,6 +40,8 @@ type problem struct {
 	// Row is the finding's row in the table of groups, or nil. With IsOnlyARow, the page shows nothing else of it.
 	Row        *diagnosis.GroupRow `json:",omitempty"`
 	IsOnlyARow bool                `json:",omitempty"`
+
+	isAboutGroup bool
 }
 
 // paragraphs selects the problems that a page describes in full.
@@ -129,6 +131,7 @@ func (r *request) problemOf(f diagnosis.Finding) problem {
 		p.URL = "/mirrors"
 	case f.Group != nil:
 		p.URL = "/group?id=" + url.QueryEscape(f.Group.ID)
+		p.isAboutGroup = true
 	case f.Node != nil && r.img.Cluster.Broker(*f.Node) != nil:
 		p.URL = fmt.Sprintf("/brokers/%d", *f.Node)
 	case f.Node != nil:
@@ -190,10 +193,15 @@ func sentence(s string) string {
 type problemsPage struct {
 	verdict
 	Behind table[behindRow] `json:"-"` // Problems has the same rows
+	Advice string           `json:"-"` // for those rows
 }
 
 func (r *request) problemsPage() page {
-	return page{Title: "Problems", template: "problems", data: problemsPage{r.verdict(), r.groupsBehind()}, Command: r.command("health")}
+	p := problemsPage{verdict: r.verdict(), Behind: r.groupsBehind()}
+	if slices.ContainsFunc(r.judge(true /* withHistory */).Findings, diagnosis.Finding.IsBlocked) {
+		p.Advice = diagnosis.BlockedAdvice
+	}
+	return page{Title: "Problems", template: "problems", data: p, Command: r.command("health")}
 }
 
 type affectedPage struct {

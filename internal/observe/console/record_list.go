@@ -244,7 +244,7 @@ func (p *recordListPage) addUnread(r *request, positions []search.Position) {
 	if more := len(ranges) - maxNamed; more > 0 {
 		ranges = append(ranges[:maxNamed], "and the later ones of "+plural(more, "further partition"))
 	}
-	p.Unread = "Not read: the offsets " + strings.Join(ranges, ", ") + ". They begin with a newer record, but a record that arrived late can be among them."
+	p.Unread = "Newer records follow at the offsets " + strings.Join(ranges, ", ") + ". This page leaves them out, but an older record that arrived late can be among them."
 	q := r.http.URL.Query()
 	q.Del("cursor")
 	q.Set("late", "1")

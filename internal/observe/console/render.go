@@ -29,7 +29,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"num": number[int64], "count": number[int], "plural": plural, "bytes": byteSize, "byteRate": byteRate, "duration": duration,
 		"ids": explain.IDs, "clock": clock, "date": date, "ago": ago, "clip": inspect.Clip, "lower": strings.ToLower, "percent": percent[int64],
 		"numOf": amountHTML(number[int64]), "bytesOf": amountHTML(byteSize), "rateOf": amountHTML(bytesPerSecond), "timeOf": timeOf,
-		"millis": millis, "host": host, "source": sourceText, "inUnits": inUnits, "tone": tone, "paragraphs": paragraphs,
+		"brief": brief, "millis": millis, "host": host, "source": sourceText, "inUnits": inUnits, "tone": tone, "paragraphs": paragraphs,
 	}).ParseFS(assets, "templates/*.html"))
 })
 

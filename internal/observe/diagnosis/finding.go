@@ -110,8 +110,8 @@ type Summary struct {
 
 func summarize(all []Finding) (s Summary) {
 	var phrases []string
-	var rebalancing, waiting int
-	var stuck []string
+	var rebalancing int
+	var stuck, waiting []string
 	refused, failing := map[condition.Case]bool{}, map[condition.Case]bool{}
 	how := "being refused"
 	for _, f := range all {
@@ -131,7 +131,7 @@ func summarize(all []Finding) (s Summary) {
 			rebalancing++
 		}
 		if f.Kind == groupWaiting {
-			waiting++
+			waiting = append(waiting, f.Group.ID)
 		}
 		if f.Kind == groupStuck {
 			stuck = append(stuck, f.Group.ID)
@@ -141,11 +141,7 @@ func summarize(all []Finding) (s Summary) {
 		}
 	}
 	s.RefusedClients, s.FailingApplications = len(refused), len(failing)
-	stuckGroups := counted(len(stuck), "group", "stuck")
-	if len(stuck) == 1 {
-		stuckGroups = []string{fmt.Sprintf("group %q is stuck", stuck[0])}
-	}
-	counts := slices.Concat(counted(len(refused), "client", how), stuckGroups, counted(waiting, "group", "held up"),
+	counts := slices.Concat(counted(len(refused), "client", how), countedGroups(stuck, "stuck"), countedGroups(waiting, "held up"),
 		counted(rebalancing, "group", "rebalancing again and again"))
 	s.Troubles = strings.Join(append(counts, phrases...), ", and ")
 	return s
@@ -165,6 +161,14 @@ func counted(n int, noun, state string) []string {
 		return []string{"1 " + noun + " is " + state}
 	}
 	return []string{fmt.Sprintf("%d %ss are %s", n, noun, state)}
+}
+
+// countedGroups is counted, but names a single group.
+func countedGroups(ids []string, state string) []string {
+	if len(ids) == 1 {
+		return []string{fmt.Sprintf("group %q is %s", ids[0], state)}
+	}
+	return counted(len(ids), "group", state)
 }
 
 // IsAboutQuorum reports whether a finding bears on the controllers.

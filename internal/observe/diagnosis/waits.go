@@ -60,7 +60,11 @@ func waitLine(w condition.Wait) string {
 	}
 }
 
-func waitHistory(g condition.GroupProgress) (lines []string) {
+// WaitLines describes what a group waits for. GroupHistory begins with these lines.
+func WaitLines(g condition.GroupProgress) (lines []string) {
+	if g.Queue != nil {
+		return nil
+	}
 	for _, w := range g.Waits {
 		lines = append(lines, waitLine(w))
 	}

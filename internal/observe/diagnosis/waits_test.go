@@ -67,3 +67,14 @@ func TestOfEarlierRefusalsOnlyAThrottlingRulesOutASkip(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHeadlineNamesASingleGroupThatIsHeldUp(t *testing.T) {
+	waits := []condition.Wait{{For: condition.AwaitsJoin, Since: time.Minute}}
+	var o Observation
+	for _, want := range []string{`group "g" is held up`, "2 groups are held up"} {
+		o.Groups = append(o.Groups, condition.GroupProgress{ID: "g", Waits: waits})
+		if got := summarize(o.groupFindings(nil)).Troubles; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
