@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestLedger(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 // pages are what a newcomer reads first, relative to the root of the repository.
 var pages = []string{
-	"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "test/*.md", "test/explore/*.md",
+	"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "test/*.md", "test/support/explore/*.md",
 	"internal/*.md", "internal/*/README.md", "internal/replica/*/README.md", "internal/*/testdata/README.md",
 	"internal/security/*/README.md", "schemas/*.md",
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // replicatedBackup is a running backup of topic t, which has one record and a replica on each broker.

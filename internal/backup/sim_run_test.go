@@ -23,7 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 var fastCleaner = []string{"log.cleaner.backoff.ms=2000", "log.cleaner.min.cleanable.ratio=0", "log.cleaner.dedupe.buffer.size=2097152"}

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/uuid"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestBackupSeeds backs up a transactional, a plain and a compacted topic through faults in the cluster, the

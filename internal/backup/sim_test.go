@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/internal/backup/restore"
 	"github.com/ottla-io/ottla/internal/protocol"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // newBackedUpTopic backs up topic t, with three records, and returns the checkpoint's time.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // A cluster that runs is asked over the wire, a quorum that lost its majority controller by controller. What is said of partitions and brokers in

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func newClient(t *testing.T, c *ottlatest.Cluster, options ...kgo.Opt) *kgo.Client {

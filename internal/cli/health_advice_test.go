@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // These tests follow advice that has several steps, on real processes.

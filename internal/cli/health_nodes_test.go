@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // selfSigned writes a PEM keystore for 127.0.0.1, and the truststore for it.

@@ -16,8 +16,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // typed runs a command line without quotes.

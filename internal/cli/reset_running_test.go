@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // awaitOffset polls until a record comes, which must have an offset.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/pages"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/pages"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // ruledCluster runs command lines against one cluster. A line names its files without their directory.

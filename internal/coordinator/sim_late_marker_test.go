@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestLateMarkerSeeds delays what brokers send each other for longer than a request waits. The producers

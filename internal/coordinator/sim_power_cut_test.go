@@ -8,8 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/kerr"
-	. "github.com/ottla-io/ottla/test/simtest"
-	"github.com/ottla-io/ottla/test/thorough"
+	. "github.com/ottla-io/ottla/test/support/simtest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // powerCutStories each lose one unflushed record that an abort rests on, unless the broker has fsynced it. The

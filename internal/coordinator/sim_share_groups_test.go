@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestShareGroupSeeds has consumers accept, release and forget records. No record may be lost, none

@@ -20,7 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/uuid"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // An unclean election cuts the log below the start offset of a share group. The group gets the records that

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/protocol"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestStreamsGroupSeeds is TestConsumerGroupSeeds for a stateful topology on two processes. In

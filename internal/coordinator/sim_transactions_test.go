@@ -5,7 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestTransactionSeeds checks that a read_committed consumer never sees an aborted or torn

@@ -3,7 +3,7 @@
 // years, and a time.Duration wraps around after 292.
 //
 // Called wherever a setting, a flag or a request's field becomes a duration, and where a duration goes
-// into a 32-bit field. test/headers keeps raw conversions out of new code.
+// into a 32-bit field. test/support/headers keeps raw conversions out of new code.
 //
 // Never reads a clock.
 package duration

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A failback has set the whole log aside, and its source is lost before the copy.

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage/compaction"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 var quickCompaction = []string{"cleanup.policy=compact", "delete.retention.ms=10000", "segment.ms=1000", "min.cleanable.dirty.ratio=0"}

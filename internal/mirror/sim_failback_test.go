@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/record"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // reverse exchanges the roles of the clusters.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A mirror's log has the gaps of its source, so nothing but the follower's own note can tell that a power cut has added one.

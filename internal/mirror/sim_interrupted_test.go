@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // sealDuringAnAppend starts a failover, which has to wait for an append of offset 3 that release lets run.

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestMirrorOperatorSeeds takes the steps of a migration in any order: rehearsals, waves, smoke tests, deleted topics,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 func (r *mirrorRun) findings() string { return fmt.Sprint(r.plan(mirrorapi.Cutover{}).Findings) }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestProgressSeeds checks that a resumed mirror catches up in time, beside one or two nuisances that never

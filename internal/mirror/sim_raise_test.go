@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/rpc"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // purgeAfterACopy copies offset 1 for group "old" and 3 for "new". The source then deletes up to offset 2, and is lost.

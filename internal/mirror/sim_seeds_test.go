@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestMirrorSeeds mirrors a transactional and an idempotent workload through faults in both clusters and

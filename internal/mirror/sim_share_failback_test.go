@@ -6,7 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/test/simtest"
+	"github.com/ottla-io/ottla/test/support/simtest"
 )
 
 func TestFailbackLowersTheStartOffsetOfAShareGroup(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
-	"github.com/ottla-io/ottla/test/simtest"
+	"github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A share group starts at offset 0 in a topic that is younger than its subscription. The records of a copy are

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // DeleteRecords puts the start of a compacted source inside a batch, before the mirror begins and while it runs or

@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 func tieredAt(url string) []string {

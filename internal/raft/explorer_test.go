@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/test/explore"
+	"github.com/ottla-io/ottla/test/support/explore"
 )
 
 // TestAllHistories checks quorumWorld.harm in every state of a few Quorums, within each bound of
-// testdata/bounds.txt. test/explore/README.md has the assumptions.
+// testdata/bounds.txt. test/support/explore/README.md has the assumptions.
 func TestAllHistories(t *testing.T) {
 	explore.ForEachBound(t, func(t *testing.T, text explore.Bound) {
 		b := &quorumBound{voters: 3, candidates: maxExploredNodes}

@@ -3,7 +3,7 @@ package raft_test
 import (
 	"testing"
 
-	"github.com/ottla-io/ottla/test/findings"
+	"github.com/ottla-io/ottla/test/support/findings"
 )
 
 func TestFindings(t *testing.T) { findings.Replay(t) }

@@ -8,7 +8,7 @@ import (
 )
 
 // Each test of the files safety_*_test.go shows one rule of the quorum, and
-// test/planted/testdata/quorum.txt has the bugs that break that rule.
+// test/support/planted/testdata/quorum.txt has the bugs that break that rule.
 
 func TestVoteNeedsAnUpToDateLog(t *testing.T) {
 	const epoch = 9

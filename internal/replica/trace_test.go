@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/test/onepartition"
+	"github.com/ottla-io/ottla/test/support/onepartition"
 )
 
 // TestTraces runs the stories in testdata on real Managers, logs and controller. Nothing travels by itself:

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/protocol"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // The coordinators' topics get their tombstones and markers from the coordinators themselves. A

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A copy that begins at an old high watermark is continuous too, and need not start over,

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // stallDisk makes a broker see an append that hangs until the returned function is called.

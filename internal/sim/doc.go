@@ -3,7 +3,7 @@
 // had acknowledged.
 //
 // Only tests call it: its own, and those of mirror, backup, tiered and coordinator, which share
-// test/simtest. It never sleeps or reads a real clock, so a seed always gives the
+// test/support/simtest. It never sleeps or reads a real clock, so a seed always gives the
 // same run, which World.Hash verifies.
 //
 // A World is a single node with a Workload as its client. A Cluster has several nodes, and a Storm

@@ -17,8 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
-	"github.com/ottla-io/ottla/test/thorough"
+	. "github.com/ottla-io/ottla/test/support/simtest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // endlessWaits are the durations that a cluster has to wait out before it can work.

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/observe/explain"
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // These tests judge what explain and health say about a partition by what the cluster then does. They read no wording.

@@ -10,8 +10,8 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/format"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
-	"github.com/ottla-io/ottla/test/thorough"
+	. "github.com/ottla-io/ottla/test/support/simtest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // replaceVolume gives a stopped member empty directories, and formats them as its container would.

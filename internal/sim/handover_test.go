@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // handoverCase runs a script on a cluster with default timeouts while its writers are busy. Afterwards

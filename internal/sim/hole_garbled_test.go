@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/storage/segment"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A power cut raises the offset of a follower's last batch from 1 to 5, which no CRC covers. The leader has gone on

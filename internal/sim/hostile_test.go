@@ -17,7 +17,7 @@ import (
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/uuid"
 	"github.com/ottla-io/ottla/schemas"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // hostile is a client that sends well-formed but absurd requests. Any field may be negative, huge,

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage/layout"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // recipe is what docs/guide/durability.md prescribes, beside the min.insync.replicas=2 of every member.

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/uuid"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // withBroker2Away returns a cluster whose replicas have 100 records. Broker 2 has shut down.

@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage/layout"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestLeaderlessSeeds strikes disks at the worst moment: while their partition has no leader. Each round

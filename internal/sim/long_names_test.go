@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // longestID returns a group id or transactional id of the greatest length that the protocol has.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // The leader has lost a segment unnoticed, and its follower has missed a deletion. The follower copies the

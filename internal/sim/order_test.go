@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestOrderSeeds sends bursts of requests without waiting, beside slow followers and failovers of the controller. Each

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // playCutOffLeader plays a story on a topic that is not tiered, with 60 records in several segments.

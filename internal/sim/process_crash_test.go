@@ -8,7 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/image"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // awaitWrite fails unless an acks=1 write succeeds within the limit.

@@ -8,7 +8,7 @@ import (
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // progressWorks are the kinds of background work, each with the nuisances that it meets first.

@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // This file has the works of TestProgressSeeds.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A leader appends a record that no follower gets, truncates it as a follower, and then leads again.

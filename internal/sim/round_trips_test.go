@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // These tests count round trips in virtual time. README.md explains each limit.

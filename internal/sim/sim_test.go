@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // play runs one seed: several incarnations of a node, each ended by a kill, a power cut or a clean

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // These tests check that a slow follower leaves the ISR under the same loads as with a Kafka leader.

@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
-	"github.com/ottla-io/ottla/test/thorough"
+	. "github.com/ottla-io/ottla/test/support/simtest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that offer twice its rate, and a

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // The tests of this file run a slow link or follower with a stream and with Fetch, and compare the two.

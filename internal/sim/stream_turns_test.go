@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // newBurstRun returns a stream on a link of 10 MiB/s whose topics "large0" and so on have been written at twice

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/storage"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // As since Kafka 4.3, a broker leaves to the controller each default that it was not given.

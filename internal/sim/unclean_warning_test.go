@@ -9,7 +9,7 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A partition stays in the recovery state until a follower joins. Meanwhile a clean restart of its leader

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // A sweep repeats one short run, and cuts the power at each of its disk operations in turn. Each

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // syncing names the functions that make data durable, directly or through others.

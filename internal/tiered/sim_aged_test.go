@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 func TestTieredTasksVisitNoSegmentWhileNothingChanges(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
-	. "github.com/ottla-io/ottla/test/simtest"
-	"github.com/ottla-io/ottla/test/thorough"
+	. "github.com/ottla-io/ottla/test/support/simtest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // eachLayout plays a story on a partition whose first 60 batches are remote.

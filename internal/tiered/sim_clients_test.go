@@ -3,7 +3,7 @@ package tiered_test
 import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	. "github.com/ottla-io/ottla/internal/sim"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // browse reads at random offsets from random brokers while faults happen.

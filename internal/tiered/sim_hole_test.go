@@ -3,7 +3,7 @@ package tiered_test
 import (
 	"testing"
 
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // A follower's power cut leaves a hole, which the leader then has only in remote storage. The follower must not keep

@@ -3,8 +3,8 @@ package tiered_test
 import (
 	"testing"
 
-	"github.com/ottla-io/ottla/test/findings"
-	"github.com/ottla-io/ottla/test/simtest"
+	"github.com/ottla-io/ottla/test/support/findings"
+	"github.com/ottla-io/ottla/test/support/simtest"
 )
 
 func TestMain(m *testing.M) { simtest.Main(m) }

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // TestTieredMetadataLossSeeds takes the log away from the only replica of __remote_log_metadata, and

@@ -7,7 +7,7 @@ import (
 
 	. "github.com/ottla-io/ottla/internal/sim"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // tierRun adds this package's own steps to a TierRun.

@@ -19,7 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // playDeposable plays a story with the first seed whose partition and metadata have two leaders.

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
 	"github.com/ottla-io/ottla/internal/uuid"
-	. "github.com/ottla-io/ottla/test/simtest"
+	. "github.com/ottla-io/ottla/test/support/simtest"
 )
 
 // restartWith gives a broker another store, or its own if bucket is nil.

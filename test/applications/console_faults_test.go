@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
 	_ "github.com/ottla-io/ottla/test/interop/servertest" // which hides the developer's cluster
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestConsoleProducerRetriesUntilTheRecordIsStored(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // terminal collects the standard error of a tool, which several goroutines write.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // fails runs a tool that must exit with 1 and print a text.

@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/observe/amount"
 	"github.com/ottla-io/ottla/test/console/shop"
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // This file compares the figures that a page, or two pages, show of one thing.

@@ -23,7 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // cause is a reason for which a group does not advance, with patterns of what the three views say. GROUP stands for the

@@ -15,7 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestPages(t *testing.T) {

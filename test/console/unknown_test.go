@@ -11,7 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestLagWithoutASoundCommit(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // opinion is a verdict with its findings, each as "SEVERITY KIND NODE PARTITIONS EXAMPLES".

@@ -19,7 +19,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // stallReads makes the kernel hold every read of a file until resume is called. The file must not be open yet.

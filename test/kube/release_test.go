@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const patience = 15 * time.Minute // an emulated node is slow

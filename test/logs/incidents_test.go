@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 var keep = flag.String("keep", "", "write each incident's logs to this `directory`")

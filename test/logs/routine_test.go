@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/test/pages"
+	"github.com/ottla-io/ottla/test/support/pages"
 )
 
 // blockID names a code block by its section's heading and its position in the section.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestFirstSteps(t *testing.T) {

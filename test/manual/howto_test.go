@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/security/certs"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const administrator = "admin"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // year is a cluster from ottla init with its standby, and an application that uses librdkafka.

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/configs"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // withDedicatedController starts a controller and two brokers, whose files have different settings.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/pages"
+	"github.com/ottla-io/ottla/test/support/pages"
 )
 
 // The node has the feature levels of Kafka 3.9, as after a migration.

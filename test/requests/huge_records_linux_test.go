@@ -13,7 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // hugeBatch returns a small zstd batch with one record of so many MiB, which it never holds in memory.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // metadataRequest asks for topics: nil is all of them.

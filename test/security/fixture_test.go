@@ -16,7 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/ottlatest"
 	"github.com/ottla-io/ottla/test/console/shop"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // A secured cluster repairs and demotes with the credentials that its nodes already have. A client

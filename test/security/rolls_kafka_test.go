@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestSecurityRollsBesideKafka(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestSettingsThatKafkaRefuses(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/backup/archive"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // These tests do what a message advises, and check that the problem is gone.

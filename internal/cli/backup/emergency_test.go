@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const (

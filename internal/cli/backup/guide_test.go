@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/pages"
+	"github.com/ottla-io/ottla/test/support/pages"
 )
 
 // Words of the guide's commands, which the tests replace.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/poll"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // outage is a sender whose topic has one replica. That has the record "stored", and is stopped.

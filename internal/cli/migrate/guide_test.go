@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/pages"
+	"github.com/ottla-io/ottla/test/support/pages"
 )
 
 func TestGuideOutputOfTheChecks(t *testing.T) {

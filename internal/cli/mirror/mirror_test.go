@@ -21,7 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/mirrorapi"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/pages"
+	"github.com/ottla-io/ottla/test/support/pages"
 )
 
 func must(t *testing.T, err error) {

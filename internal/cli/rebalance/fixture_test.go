@@ -19,7 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 var patience = flag.Duration("patience", time.Minute, "how long a test waits for an event")

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/ottlatest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestGrowShrinkAndChangeTheFactor(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/security/certs"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // These tests have one host, which does not run. test/manual changes the CA of running nodes.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/test/explore"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/explore"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // A promise says in which states an election must keep something, and whether a winner does.

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
-	"github.com/ottla-io/ottla/test/requesttest"
+	"github.com/ottla-io/ottla/test/support/requesttest"
 )
 
 // requestCheck has one group, whose members mostly use one protocol.

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
-	"github.com/ottla-io/ottla/test/requesttest"
+	"github.com/ottla-io/ottla/test/support/requesttest"
 )
 
 var requestCheck = requesttest.Check{Start: startSubject, Surroundings: []string{"svc"}}

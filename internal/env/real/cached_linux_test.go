@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // cachedBehindAStalledDisk returns a file that is in the page cache, while no read of its disk can begin.

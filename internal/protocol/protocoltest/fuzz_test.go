@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/schemas"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // fuzz decodes any bytes as any message of some kinds. What can be read can be written, and read back: the

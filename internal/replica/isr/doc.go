@@ -26,7 +26,7 @@
 //     that with package divergence (KIP-101). The position lapses once another broker may have led.
 //
 // invariants.go checks what one Tracker can know. The explorer in this package's tests checks the claim
-// itself, in every history up to a bound; test/explore/README.md has its assumptions.
+// itself, in every history up to a bound; test/support/explore/README.md has its assumptions.
 //
 // Called by replica.Partition, which serializes the calls and sends the proposals.
 //

@@ -3,8 +3,8 @@ package isr
 import (
 	"testing"
 
-	"github.com/ottla-io/ottla/test/explore"
-	"github.com/ottla-io/ottla/test/onepartition"
+	"github.com/ottla-io/ottla/test/support/explore"
+	"github.com/ottla-io/ottla/test/support/onepartition"
 )
 
 // bound limits the histories, and is explained in testdata/bounds.txt.
@@ -15,7 +15,7 @@ type bound struct {
 	streamer, cleaner, failovers                                 int8
 }
 
-// TestAllHistories checks world.broken in every state within each bound. test/explore/README.md has the assumptions.
+// TestAllHistories checks world.broken in every state within each bound. test/support/explore/README.md has the assumptions.
 func TestAllHistories(t *testing.T) {
 	explore.ForEachBound(t, func(t *testing.T, text explore.Bound) {
 		b := bound{replicas: brokers, fences: 1, crashes: 1, preferred: 1}

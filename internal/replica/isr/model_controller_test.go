@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
-	"github.com/ottla-io/ottla/test/onepartition"
+	"github.com/ottla-io/ottla/test/support/onepartition"
 )
 
 // version is the metadata after one history of the controller's operations. The versions form a tree. The

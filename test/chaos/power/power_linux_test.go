@@ -17,7 +17,7 @@ import (
 
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/test/chaos/lab"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 var (

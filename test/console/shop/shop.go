@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // Markup is a name that runs a script wherever it is not escaped.

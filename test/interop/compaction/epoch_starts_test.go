@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // Broker 1 has a record at offset 1 that no other broker has. Broker 2 begins an epoch there, and compacts that offset

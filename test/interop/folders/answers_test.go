@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // The topics of the handover, with their settings.

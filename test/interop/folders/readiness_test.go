@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 // Kafka's log lacks the current leader epoch after it has moved an idle partition to its other directory.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // TestBackupThroughAccidents backs up three nodes under transactional load, while brokers and the backup are killed.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // put writes "key=value" pairs to topic t, each in a batch. One without "=" is a tombstone.

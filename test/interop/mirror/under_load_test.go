@@ -21,7 +21,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // The names that ../applications/Apps.java expects. Each application has a group and a topic of its name.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/ottla-io/ottla/test/console/shop"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/pages"
-	"github.com/ottla-io/ottla/test/thorough"
+	"github.com/ottla-io/ottla/test/support/pages"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // startMirrorMaker runs MirrorMaker 2 from Ottla to Kafka with the manual's settings, and returns what stops it.

@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }

@@ -26,7 +26,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 var kafka = flag.Bool("kafka", false, "run Apache Kafka's servers instead of Ottla's")

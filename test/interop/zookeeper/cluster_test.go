@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func TestMain(m *testing.M) { servertest.Main(m) }

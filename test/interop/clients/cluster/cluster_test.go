@@ -15,7 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/test/chaos/lab"
 	"github.com/ottla-io/ottla/test/interop/servertest"
-	"github.com/ottla-io/ottla/test/poll"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func TestMain(m *testing.M) {

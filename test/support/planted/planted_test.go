@@ -10,7 +10,7 @@ func TestBugsHaveTheirPlaces(t *testing.T) {
 	}
 	names, packages := map[string]bool{}, map[string]bool{}
 	for _, b := range bugs {
-		if _, err := plant("../..", []*bug{b}); err != nil {
+		if _, err := plant("../../..", []*bug{b}); err != nil {
 			t.Error(err)
 		}
 		if names[b.name] || len(b.edits) == 0 {
@@ -20,7 +20,7 @@ func TestBugsHaveTheirPlaces(t *testing.T) {
 		packages[b.checks[0].pkg] = true
 	}
 	for pkg := range packages {
-		if _, err := plant("../..", switchedIn(pkg, bugs)); err != nil && !t.Failed() {
+		if _, err := plant("../../..", switchedIn(pkg, bugs)); err != nil && !t.Failed() {
 			t.Errorf("two bugs of %s change the same text: %v", pkg, err)
 		}
 	}

@@ -32,7 +32,7 @@ func TestTheReleaseScriptRepeatsOnlyWhatIsOutdated(t *testing.T) {
 		Lacks(t, "this test needs git and bash 4: %v", err)
 	}
 	clone := filepath.Join(t.TempDir(), "clone")
-	if err := os.CopyFS(filepath.Join(clone, ".ci"), os.DirFS("../../.ci")); err != nil {
+	if err := os.CopyFS(filepath.Join(clone, ".ci"), os.DirFS("../../../.ci")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(clone, ".ci", "toy"), []byte(toyRelease), 0o600); err != nil {

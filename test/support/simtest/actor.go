@@ -125,7 +125,7 @@ func RunSeeds(t *testing.T, topics []string, begin func(*WorkloadRun) (check fun
 
 // RunSeedsWith is RunSeeds with other settings of the nodes.
 func RunSeedsWith(t *testing.T, settings, topics []string, begin func(*WorkloadRun) (check func(*Actor) error), counters ...string) {
-	t.Helper() // test/planted reads only messages from test files
+	t.Helper() // test/support/planted reads only messages from test files
 	first, n := Number(t, "OTTLA_SIM_FIRST", 1), Number(t, "OTTLA_SIM_SEEDS", 2)
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {

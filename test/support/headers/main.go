@@ -1,7 +1,7 @@
 // Command headers reports code that does too much at once, on the lines that the working tree has
 // added since a commit. Run it from the root of the repository:
 //
-//	go run ./test/headers e79b6164
+//	go run ./test/support/headers e79b6164
 //
 // rules.go has the rules. durations.go adds one against conversions that can wrap around, which applies
 // to the lines since its own commit. Lines that have only moved, or whose names were only exported, are exempt,

@@ -1,10 +1,10 @@
 // Command planted tests the tests. It builds them with a bug in the product, and fails unless an invariant or an
 // assertion then names the harm. The source stays as it is, because the compiler reads the changes from an overlay.
 //
-//	go run ./test/planted                    every bug in test/planted/testdata
-//	go run ./test/planted -run quorum/ -v    those whose FILE/NAME matches, with the failing test's output
-//	go run ./test/planted -rewrite           and note in the lists on which seed each bug was found
-//	go run ./test/planted a.diff b.diff      new bugs of the quorum or of replication, as git diff prints them
+//	go run ./test/support/planted                    every bug in test/support/planted/testdata
+//	go run ./test/support/planted -run quorum/ -v    those whose FILE/NAME matches, with the failing test's output
+//	go run ./test/support/planted -rewrite           and note in the lists on which seed each bug was found
+//	go run ./test/support/planted a.diff b.diff      new bugs of the quorum or of replication, as git diff prints them
 //
 // .ci/search and developers call it, in the repository's root. It never counts a compile error, a timeout, a runtime
 // error or a changed golden trace, and never a test that fails without the bug too.
@@ -31,7 +31,7 @@ var (
 	verbose   = flag.Bool("v", false, "print the output of the test that finds a bug")
 )
 
-const listDir = "test/planted/testdata"
+const listDir = "test/support/planted/testdata"
 
 func main() {
 	flag.Parse()

@@ -11,7 +11,7 @@ import (
 
 // The step thorough runs every package, but a package's tests with the tag interop run only if a step names it.
 func TestAScriptRunsEveryInteropTest(t *testing.T) {
-	root := os.DirFS("../..")
+	root := os.DirFS("../../..")
 	script, err := fs.ReadFile(root, ".ci/release")
 	if err != nil {
 		t.Fatal(err)
