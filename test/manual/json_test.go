@@ -35,8 +35,8 @@ type declarations struct {
 	kinds   []string                   // of findings
 }
 
-func readDeclarations(t *testing.T) declarations {
-	d := declarations{structs: map[string]*ast.StructType{}}
+// parseTools returns the source of the tools, and of what they show.
+func parseTools(t *testing.T) (files []*ast.File) {
 	tools, err := filepath.Glob("../../internal/cli/*/*.go")
 	check(t, err)
 	views, err := filepath.Glob("../../internal/observe/*/*.go")
@@ -47,6 +47,14 @@ func readDeclarations(t *testing.T) declarations {
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 		check(t, err)
+		files = append(files, file)
+	}
+	return files
+}
+
+func readDeclarations(t *testing.T) declarations {
+	d := declarations{structs: map[string]*ast.StructType{}}
+	for _, file := range parseTools(t) {
 		for node := range ast.Preorder(file) {
 			d.note(file.Name.Name, node)
 		}
