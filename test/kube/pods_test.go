@@ -225,10 +225,11 @@ func (r *release) reinstall() {
 
 // foundAnew loses the volumes of all controllers. Pod 3 starts when they have a new quorum, and must keep out of it.
 func (r *release) foundAnew() {
+	r.sh("ottla topics --create --topic kept --replica-assignment 3; seq 100 | ottla console-producer --topic kept")
 	r.sh("k scale statefulset ottla --replicas 0; k wait --for=delete pod -l ottla.io/cluster --timeout=10m")
 	volume := r.sh(`k get pvc data-ottla-3 -o 'jsonpath={.spec.volumeName}'`)
 	logs := "on-node 1 'cd /volumes/" + strings.TrimPrefix(volume, "node-1-") + "/log && md5sum */*.log'"
-	before := r.sh(logs, topic, "__cluster_metadata")
+	before := r.sh(logs, "kept-0", "__cluster_metadata")
 	r.sh("k delete pvc data-ottla-{0,1,2}; k scale statefulset ottla --replicas 3")
 	r.awaitReady(0, 1, 2)
 	r.sh("k delete pod ottla-0") // so that the leader is not the founder
