@@ -132,7 +132,9 @@ func (m *Manager) BalanceLeaders(justStarted ...int32) operation.Steps {
 	if m.numImbalanced.Get() == 0 {
 		return nil
 	}
-	imbalanced := func(p *partition) bool { return !p.HasPreferredLeader() && !slices.Contains(justStarted, p.Replicas[0]) }
+	imbalanced := func(p *partition) bool {
+		return !p.HasPreferredLeader() && !slices.Contains(justStarted, p.Replicas[0])
+	}
 	var summary Summary
 	return operation.Steps{
 		m.scan(imbalanced, m.elect(election.Preferred), &summary),
