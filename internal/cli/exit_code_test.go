@@ -171,6 +171,9 @@ var exitCases = []exitCase{
 	{1, noScript, "init $DIR/one $DIR/two", `(?i)host`},
 	{1, noScript, "install-files", `from`},
 	{1, noScript, "install-wait $DIR/absent", `absent`},
+	{1, noScript, "kubernetes configure ottla", `pod-index`},
+	{1, noScript, "kubernetes apply ottla", `2 arg`}, // with all arguments, a test in a pod would contact its Kubernetes
+	{1, noScript, "kubernetes renew", `1 arg`},
 	{1, noScript, "narrow: users add app", denied},
 	{1, noScript, "narrow: users remove limited", denied},
 	{1, noScript, "compare-replicas --topic solo", `solo`},

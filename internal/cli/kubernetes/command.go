@@ -13,7 +13,12 @@ const voterCount = 3
 
 // New makes the command kubernetes.
 func New(s *command.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "kubernetes", Short: "The steps of the Helm chart", Hidden: true}
+	cmd := &cobra.Command{
+		Use: "kubernetes", Short: "The steps of the Helm chart", Hidden: true, Args: command.UnknownSubcommand("apply, configure or renew"),
+		RunE: func(*cobra.Command, []string) error {
+			return command.Usage("name a subcommand: apply, configure or renew")
+		},
+	}
 	apply := &cobra.Command{
 		Use: "apply STATEFULSET JOB", Short: "Bring the pods to what the chart's values declare", Hidden: true, Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

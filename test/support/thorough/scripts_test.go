@@ -34,9 +34,11 @@ func TestAScriptRunsEveryInteropTest(t *testing.T) {
 }
 
 func isNamed(script []byte, dir string) bool {
+	own := dir
 	patterns := []string{dir + "$"}
 	for ; dir != "."; dir = path.Dir(dir) {
 		patterns = append(patterns, dir+`/\.\.\.`)
 	}
-	return regexp.MustCompile(`(?m)(interop_tests |-tags interop.* \./)(` + strings.Join(patterns, "|") + ")").Match(script)
+	hasOwnScript := strings.Contains(string(script), "\t"+own+"/run ")
+	return hasOwnScript || regexp.MustCompile(`(?m)(interop_tests |-tags interop.* \./)(` + strings.Join(patterns, "|") + ")").Match(script)
 }
