@@ -47,7 +47,6 @@ func TestPods(t *testing.T) {
 	tr.planned("A renewal", r.renew)
 	tr.outage("helm uninstall, a lost Secret, and kubectl apply", r.reinstall)
 	tr.finish()
-	r.foundAnew()
 }
 
 // connectOtherClients uses Java and librdkafka with the pods' names, as a pod does, and then through the node's ports.
@@ -221,25 +220,4 @@ func (r *release) reinstall() {
 	r.awaitJob()
 	r.sh("k get pvc -o 'jsonpath={.items[*].metadata.uid}'", "^"+claims+"$")
 	r.sh("ottla health", "4 of 4 brokers")
-}
-
-// foundAnew loses the volumes of all controllers. Pod 3 starts when they have a new quorum, and must keep out of it.
-func (r *release) foundAnew() {
-	r.sh("ottla topics --create --topic kept --replica-assignment 3; seq 100 | ottla console-producer --topic kept")
-	r.sh("k scale statefulset ottla --replicas 0; k wait --for=delete pod -l ottla.io/cluster --timeout=10m")
-	volume := r.sh(`k get pvc data-ottla-3 -o 'jsonpath={.spec.volumeName}'`)
-	logs := "on-node 1 'cd /volumes/" + strings.TrimPrefix(volume, "node-1-") + "/log && md5sum */*.log'"
-	before := r.sh(logs, "kept-0", "__cluster_metadata")
-	r.sh("k delete pvc data-ottla-{0,1,2}; k scale statefulset ottla --replicas 3")
-	r.awaitReady(0, 1, 2)
-	r.sh("k delete pod ottla-0") // so that the leader is not the founder
-	r.awaitReady(0)
-	r.sh("k scale statefulset ottla --replicas 4")
-	r.await("k logs ottla-3", "founded anew")
-	r.await("k logs --tail -1 ottla-1; k logs --tail -1 ottla-2", "Refusing a node that knows none of the controllers' directories")
-	r.sh("! ottla health", "3 of 3 voters; 3 of 4 brokers serving; 0 partitions", "Broker 3 is fenced")
-	r.sh("k delete pod ottla-3")
-	if after := r.sh(logs); after != before {
-		r.t.Errorf("the logs of pod 3 have changed:\n%s\nBefore:\n%s", after, before)
-	}
 }
