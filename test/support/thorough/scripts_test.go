@@ -40,5 +40,5 @@ func isNamed(script []byte, dir string) bool {
 		patterns = append(patterns, dir+`/\.\.\.`)
 	}
 	hasOwnScript := strings.Contains(string(script), "\t"+own+"/run ")
-	return hasOwnScript || regexp.MustCompile(`(?m)(interop_tests |-tags interop.* \./)(` + strings.Join(patterns, "|") + ")").Match(script)
+	return hasOwnScript || regexp.MustCompile(`(?m)(interop_tests |-tags interop.* \./)(`+strings.Join(patterns, "|")+")").Match(script)
 }
