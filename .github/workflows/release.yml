@@ -15,7 +15,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   checks:
-    # The steps of .ci/release but vm and kubernetes, which emulate machines, and search, which runs every night.
+    # The steps of .ci/release but vm and kubernetes, which each emulate a machine, and search, which runs every night.
     strategy:
       fail-fast: false
       matrix:
@@ -24,7 +24,7 @@ jobs:
           - interop applications security mirror
           - conformance migrations
           - suites
-          - manual
+          - manual year
           - stores containers browser zones
           - grid
           - growth

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const rolling = "Restart all nodes"
@@ -63,7 +65,7 @@ func TestPagesOnChangedFiles(t *testing.T) {
 func TestInitWithAnUpgrade(t *testing.T) {
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
-		t.Skip("set OTTLA_EARLIER to the binary of an earlier release, as .ci/release manual does")
+		thorough.Lacks(t, "set OTTLA_EARLIER to the binary of an earlier release, as .ci/release manual does")
 	}
 	t.Parallel()
 	n := newNetwork(t, 3)

@@ -28,7 +28,7 @@ func TestAYear(t *testing.T) {
 	thorough.Only(t)
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
-		t.Skip("set OTTLA_EARLIER to the binary of the previous release, as .ci/release year does")
+		thorough.Lacks(t, "set OTTLA_EARLIER to the binary of the previous release, as .ci/release year does")
 	}
 	if exec.Command("python3", "-c", "import confluent_kafka").Run() != nil {
 		thorough.Lacks(t, "this test needs confluent-kafka in PYTHONPATH")

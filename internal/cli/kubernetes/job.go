@@ -48,7 +48,7 @@ type job struct {
 	saidAt   time.Time
 }
 
-// waiting is the error of a step that has done what it can do for now.
+// waiting is the error of a step that must wait for Kubernetes or the cluster. The Job prints it, and takes the next step.
 type waiting struct{ what, why string }
 
 func (w waiting) Error() string {
