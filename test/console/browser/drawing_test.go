@@ -63,7 +63,7 @@ func pausedRecordsSurviveBack(view tab, topic string, write func(int)) {
 	write(100)
 	view.openFirstRecord()
 	view.await("h1", "offset 2,999")
-	view.eval("history.back()")
+	view.eval("setTimeout(() => history.back(), 100)") // a navigation before the response fails the evaluation
 	if first := view.await("a.line .offset"); first != "2,999" {
 		view.t.Errorf("after Back, the list starts at offset %s", first)
 	}
