@@ -72,7 +72,7 @@ type directory struct {
 	step                string // of --new-ca
 	isRepeated          bool
 	hasOtherClients     bool     // the step has got --clients
-	outdated, unchecked []string // the nodes that trust an old CA, and the skipped ones
+	outdated, unchecked []string // the nodes that trust an old CA, and those that nothing has asked
 	clientFiles         []string // those that this run changes
 	warnings            []string
 }

@@ -239,6 +239,15 @@ func TestARefusedStepChangesNothing(t *testing.T) {
 	wantError(t, err, "run this command in the cluster's directory")
 }
 
+func TestAChangeIsNotCalledCompleteUnlessTheClusterHasListedItsNodes(t *testing.T) {
+	m := newStoppedMachine(t)
+	m.take(stepTrust, stepSign, stepDrop)
+	const want = "Not checked: any node that ottla-init.json lacks, 127.0.0.1."
+	if out := runIn(t, m.cluster, stepLines[stepDrop]); !strings.Contains(out, want) {
+		t.Errorf("the output lacks %q:\n%s", want, out)
+	}
+}
+
 func TestAHostThatIsAddedDuringAChangeTrustsBothCAs(t *testing.T) {
 	m := newStoppedMachine(t)
 	old := m.signer()

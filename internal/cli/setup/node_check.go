@@ -180,6 +180,7 @@ func (d *directory) findStrangers(ctx context.Context, listed []*node, keyStore 
 			return strangers
 		}
 	}
+	d.unchecked = append(d.unchecked, "any node that "+layoutFile+" lacks")
 	d.warnings = append(d.warnings, fmt.Sprintf("the cluster has not listed all its nodes, so one that %s lacks may be unchecked: %v", layoutFile, err))
 	return strangers
 }
