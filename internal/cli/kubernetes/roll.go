@@ -8,22 +8,27 @@ import (
 	"strconv"
 )
 
-// brokenOutdated returns the pods that are not ready and have earlier values, the highest id first, because the new values may be
-// their cure. While blocker fails to start with the new values, it returns none: they would break one pod more.
+// brokenOutdated returns the pods that are not ready and have earlier values, because the new values may be their cure.
+// Those that have started come last, since the quorum may need their votes; otherwise the highest id is first.
+// While blocker fails to start with the new values, it returns none: they would break one pod more.
 func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
+	var started []pod
 	for _, p := range slices.Backward(pods) {
 		switch {
 		case p.isReady():
 		case !p.exists(), p.isStopping(), p.revision() == revision && !p.server().Started:
 			blocker = &p
-		case p.revision() != revision:
+		case p.revision() == revision:
+		case p.server().Started:
+			started = append(started, p)
+		default:
 			broken = append(broken, p)
 		}
 	}
 	if blocker != nil {
 		return nil, blocker
 	}
-	return broken, nil
+	return append(broken, started...), nil
 }
 
 // replaceBroken deletes one outdated pod that is not ready. The disruption budget holds all drains meanwhile, and would refuse an eviction.
