@@ -5,15 +5,37 @@
 results=test/release.tsv
 logs=$cache/ottla-release
 
-# A step depends on every file but the results and the manual, unless reads_manual has its name.
-declare -A reads_manual
+# A step's inputs are the product, the tests' common code, its own part of the script, and the paths that reads has for it.
+# Each file that matches of_some is an input only if it matches of_all too, or begins with one of those paths.
+of_some='^(\.ci|\.github|bench|docs|examples|site|test|tools)/|^\.golangci'
+of_all='^(\.ci/tools\.sh|bench/(beside|zones)/|test/(support|chaos/lab|console/shop)/|test/interop/(servertest/|storetest/|libs\.sh|pom))'
+# Tests and their data are inputs only by reads. So is Markdown, which the path docs stands for.
+of_tests='_test\.go$|/testdata/'
+declare -A reads
+
+# is_input STEP FILE
+is_input() {
+	local file=$2 path
+	[[ $file != *.md ]] || file=docs
+	for path in ${reads[$1]:-}; do
+		[[ $file != "$path" && $file != "$path"/* ]] || return 0
+	done
+	[[ $file != docs && ! $file =~ $of_tests ]] && [[ ! $file =~ $of_some || $file =~ $of_all ]]
+}
+
+# part_of_script STEP prints what stands before the first step, and the step itself, from standard input.
+part_of_script() { awk -v step="$1" '$1 == "step" { is_other = $2 != step } !is_other'; }
 
 # changes STEP COMMIT prints the step's inputs that differ from that commit, committed or not.
 changes() {
-	local paths=(. ":!$results")
-	[ -n "${reads_manual[$1]:-}" ] || paths+=(':!docs' ':!site' ':!*.md')
-	git diff --name-only "$2" -- "${paths[@]}"
-	git ls-files --others --exclude-standard -- "${paths[@]}"
+	local file script=.ci/${0##*/}
+	cmp -s <(git show "$2:$script" | part_of_script "$1") <(part_of_script "$1" <"$script") || echo "$script"
+	{
+		git diff --name-only --no-renames "$2" -- . ":!$results"
+		git ls-files --others --exclude-standard -- . ":!$results"
+	} | while read -r file; do
+		! is_input "$1" "$file" || echo "$file"
+	done
 }
 
 # state STEP prints the step's last result and commit, and why it must run again. It fails if the step must.

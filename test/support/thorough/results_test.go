@@ -15,9 +15,10 @@ cache=$PWD/../cache
 source .ci/steps.sh
 source .ci/results.sh
 step code "code"
+reads[code]='test/code'
 step_code() { echo ran code; test ! -e broken; echo after the check; }
 step pages "pages"
-reads_manual[pages]=true
+reads[pages]='docs'
 step_pages() { echo ran pages; }
 case ${1:-} in
 --status) print_status ;;
@@ -40,6 +41,7 @@ func TestTheReleaseScriptRepeatsOnlyWhatIsOutdated(t *testing.T) {
 	}
 	const functions = `toy() { bash .ci/toy "$@"; }
 		commit() { git add -A && git -c user.name=t -c user.email=t@example.com commit -qm change; }
+		add() { for file; do mkdir -p "${file%/*}" && echo "$file" >"$file"; done && commit; }
 		`
 	for _, step := range []struct {
 		commands, ran, want string
@@ -55,6 +57,14 @@ func TestTheReleaseScriptRepeatsOnlyWhatIsOutdated(t *testing.T) {
 		{"toy || cat ../cache/ottla-release/code.log test/release.tsv", "code code", `ran code\ncode\tFAILED\t`, true},
 		{"rm broken && commit && toy code && toy --status", "code", `pages +passed +\w+, changed since: broken`, false},
 		{"toy && toy --status", "pages", `pages +passed +\w+\n`, true},
+		{"add test/other/a_test.go test/code2/a.go internal/a_test.go internal/testdata/a test/support/a_test.go && toy", "", `code +passed`, true},
+		{"add test/code/testdata/a && toy", "code", `total`, true},
+		{"add test/code/README.md docs/a.png && toy", "pages", `total`, true},
+		{"add test/support/a.go && toy", "code pages", `total`, true},
+		{"add internal/a.go && toy", "code pages", `total`, true},
+		{"git mv internal/a.go test/other && commit && toy", "code pages", `total`, true},
+		{"sed -i.old 's/after the check/done/' .ci/toy && commit && toy", "code", `total`, true},
+		{"sed -i.old 's/-euo/-ueo/' .ci/toy && commit && toy", "code pages", `total`, true},
 	} {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", functions+step.commands)
 		cmd.Dir = clone
