@@ -217,7 +217,7 @@ func (w *walkthrough) addBroker() {
 	w.startBroker()
 	w.run(1, w.block("Fill the broker", 1))
 	for _, factor := range []string{"factor 4", "factor 3"} {
-		w.await(1, strings.ReplaceAll(w.block("Change a replication factor", 0), "factor 4", factor), "Done|nothing to move")
+		w.expect(1, strings.ReplaceAll(w.block("Change a replication factor", 0), "factor 4", factor), "Done|nothing to move")
 	}
 	w.move("[1, 2, 4]")
 }
@@ -236,7 +236,7 @@ func (w *walkthrough) recoverQuorum() {
 	w.await(1, w.block("Check replication", 0), `^$`)
 	w.lose(2, 3)
 	w.signal(syscall.SIGTERM, 1, 4)
-	w.compare(heading, 0, w.await(1, w.block(heading, 0), "without --execute"), `node \d|offset \d+`)
+	w.compare(heading, 0, w.expect(1, w.block(heading, 0), "without --execute"), `node \d|offset \d+`)
 	w.run(1, w.block(heading, 1))
 	w.start(4)
 	w.await(1, w.block(heading, 2), `^ID.*\n([14] .*\n){2}$`)
@@ -248,7 +248,7 @@ func (w *walkthrough) recoverQuorum() {
 }
 
 func (w *walkthrough) removeBroker() {
-	w.await(1, w.block("Remove a broker", 0), "Broker 4 holds no replicas, and stays cordoned")
+	w.expect(1, w.block("Remove a broker", 0), "Broker 4 holds no replicas, and stays cordoned")
 	w.signal(syscall.SIGTERM, 4)
 	unregister, _, _ := strings.Cut(w.block("Remove a broker", 1), "ottla init")
 	w.run(1, unregister)

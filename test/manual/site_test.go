@@ -163,14 +163,37 @@ func (s *site) run(id int, block string) {
 		case line == "ottla server server.properties", line == "systemctl start ottla":
 			s.start(id)
 		default:
-			s.await(id, line, "")
+			s.expect(id, line, "")
 		}
 	}
 }
 
-// await repeats a command until it succeeds with output that matches want, and returns that. Only commands
-// that talk to the cluster are repeated: they may arrive during an election.
+// expect runs a command once. It must succeed with output that matches want, which is returned.
+func (s *site) expect(id int, line, want string) string {
+	s.t.Helper()
+	out, err := s.try(id, line)
+	s.t.Logf("kafka-%d$ %s (error: %v)\n%s", id, line, err, out)
+	if err != nil || !regexp.MustCompile(want).MatchString(out) {
+		s.t.Fatalf("want success and output that matches %q", want)
+	}
+	return out
+}
+
+// await repeats a command that changes nothing until it succeeds with output that matches want, and returns that.
 func (s *site) await(id int, line, want string) string {
+	s.t.Helper()
+	pattern := regexp.MustCompile(want)
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(200 * time.Millisecond) {
+		if out, err := s.try(id, line); err == nil && pattern.MatchString(out) {
+			s.t.Logf("kafka-%d$ %s\n%s", id, line, out)
+			return out
+		}
+	}
+	return s.expect(id, line, want)
+}
+
+// try runs a page's command on machine id, and returns its output.
+func (s *site) try(id int, line string) (string, error) {
 	s.t.Helper()
 	line = remote.ReplaceAllString(strings.TrimSpace(line), "")
 	usesVariable := strings.Contains(line, "ottla ") && !explicitTarget.MatchString(line)
@@ -186,24 +209,11 @@ func (s *site) await(id int, line, want string) string {
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
-	pattern, previous := regexp.MustCompile(want), "\x00"
-	for {
-		cmd := exec.CommandContext(ctx, "bash", "-uc", s.localize(id, line))
-		cmd.Dir, cmd.WaitDelay = s.path(id, ""), time.Second
-		cmd.Env = append([]string{"PATH=" + s.path(id, "bin") + ":" + os.Getenv("PATH"), s.localize(id, "OTTLA_BOOTSTRAP_SERVER=kafka-1:9092")}, s.variables...)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a timeout ends a whole pipeline
-		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-		out, err := cmd.CombinedOutput()
-		if string(out) != previous {
-			previous = string(out)
-			s.t.Logf("kafka-%d$ %s (error: %v)\n%s", id, line, err, out)
-		}
-		if err == nil && pattern.Match(out) {
-			return previous
-		}
-		if ctx.Err() != nil || (!usesVariable && !strings.Contains(line, "--bootstrap-")) {
-			s.t.Fatalf("want success and output that matches %q", want)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
+	cmd := exec.CommandContext(ctx, "bash", "-uc", s.localize(id, line))
+	cmd.Dir, cmd.WaitDelay = s.path(id, ""), time.Second
+	cmd.Env = append([]string{"PATH=" + s.path(id, "bin") + ":" + os.Getenv("PATH"), s.localize(id, "OTTLA_BOOTSTRAP_SERVER=kafka-1:9092")}, s.variables...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a timeout ends a whole pipeline
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }

@@ -8,14 +8,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // TestUpgradePage follows docs/guide/upgrade.md on three secured nodes, from the binary that OTTLA_EARLIER names
 // to this version and back. An application writes meanwhile, and must find each record once, in order.
 func TestUpgradePage(t *testing.T) {
+	thorough.Only(t)
+	t.Parallel()
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
-		t.Skip("set OTTLA_EARLIER to the binary of an earlier release, as .ci/release upgrade does")
+		thorough.Lacks(t, "set OTTLA_EARLIER to the binary of an earlier release, as .ci/release manual does")
 	}
 	w := newWalkthrough(t, true)
 	w.manual = true // the earlier release may lack --found-or-join
