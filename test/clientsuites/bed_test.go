@@ -9,14 +9,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/test/support/foreign"
 )
 
 // bed is the place of one suite, inside its namespaces.
@@ -26,6 +27,9 @@ type bed struct {
 	logs    string   // gets the output of the suite and the nodes
 	env     []string // of the suite
 	cluster *beside.Cluster
+
+	mu      sync.Mutex
+	crashes []string // of the suite's own processes
 }
 
 // hosts gives each broker an address of its own.
@@ -37,13 +41,8 @@ const hosts = `127.0.0.1 localhost %s
 127.0.0.15 kafka-5
 `
 
-func newBed(t *testing.T, name, sources string) *bed {
-	b := &bed{t: t, sources: sources}
-	b.must(os.MkdirAll(*keep, 0o755))
-	logs, err := os.MkdirTemp(*keep, name+"-")
-	b.must(err)
-	b.logs = logs
-
+func newBed(t *testing.T, sources, logs string) *bed {
+	b := &bed{t: t, sources: sources, logs: logs}
 	hostname, err := os.Hostname()
 	b.must(err)
 	b.must(syscall.Mount(b.writeFile("hosts", fmt.Sprintf(hosts, hostname)), "/etc/hosts", "", syscall.MS_BIND, ""))
@@ -144,11 +143,12 @@ func (b *bed) command(line ...string) *exec.Cmd {
 }
 
 // record runs a command, and reads its results from its output, which it also keeps under a name.
-// A command that fails although none of its tests has counts as one more failed test.
+// A command that fails although none of its tests has has crashed.
 func (b *bed) record(name string, cmd *exec.Cmd, read func(out string) results) results {
 	file, err := os.CreateTemp(b.logs, name+"-*.out")
 	if err != nil {
-		return results{name: {fails, err.Error()}}
+		b.t.Error(err)
+		return nil
 	}
 	defer file.Close()
 	cmd.Stdout = file
@@ -157,18 +157,21 @@ func (b *bed) record(name string, cmd *exec.Cmd, read func(out string) results) 
 	out, err := os.ReadFile(file.Name())
 	all := read(string(out))
 	if err := errors.Join(errRun, err); err != nil && all.count(fails) == 0 {
-		all[name] = result{fails, fmt.Sprintf("%s\nThe process has ended with: %v", out, err)}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.crashes = append(b.crashes, fmt.Sprintf("the process of %s has ended with %v:\n%s", name, err, tail(string(out))))
 	}
 	return all
 }
 
-// checkNodes fails for a node that has crashed, which its replicas can hide from the tests.
-func (b *bed) checkNodes() {
+// crashedNodes describes each node that has crashed, which its replicas can hide from the tests.
+func (b *bed) crashedNodes() (crashes []string) {
 	for _, n := range b.cluster.Nodes() {
 		log, err := os.ReadFile(n.Log)
 		b.must(err)
-		if strings.Contains(n.State(), "ended by itself") || regexp.MustCompile(`(?m)^(panic|fatal error):`).Match(log) {
-			b.t.Errorf("node %d has crashed:\n%s", n.ID, tail(string(log)))
+		if strings.Contains(n.State(), "ended by itself") || foreign.Crash.Match(log) {
+			crashes = append(crashes, fmt.Sprintf("node %d has crashed:\n%s", n.ID, tail(string(log))))
 		}
 	}
+	return crashes
 }

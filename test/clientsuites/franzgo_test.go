@@ -4,11 +4,16 @@ package clientsuites
 
 import (
 	"path/filepath"
+	"regexp"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ottla-io/ottla/bench/beside"
 )
+
+// franzGoDamage matches the checks of the tests that pass records through a chain of groups.
+var franzGoDamage = regexp.MustCompile(`(saw double offset|body not what was expected|records had wrong body|unexpected out of order key|` +
+	`produced offsets out of order|got \d+ (unique )?keys != exp|got key \d+ != exp|key \d+ missing|rejected key \d+ appeared).*`)
 
 // franzGo runs the tests of the package kgo. Its unit tests cannot be told from the others, so they run too.
 func franzGo(b *bed) runner {

@@ -6,7 +6,14 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"regexp"
 )
+
+// kafkaPythonDamage matches only the check of testdata/service.py. The tests compare records in plain
+// assertions, which look like any other.
+var kafkaPythonDamage = regexp.MustCompile(`(?s)AssertionError: the node has crashed.{0,1000}`)
+
+func pytestPattern(test string) string { return test }
 
 // kafkaPython runs the integration tests. They start their own nodes, with the stand-ins in testdata.
 func kafkaPython(b *bed) runner {

@@ -21,6 +21,12 @@ var librdkafkaLogins = map[string]string{
 	"0142": "sasl.mechanism=OAUTHBEARER\nenable.sasl.oauthbearer.unsecure.jwt=true\nsasl.oauthbearer.config=principal=admin\n",
 }
 
+// librdkafkaDamage matches the failures of test_msgver, and of the checks of a single record.
+var librdkafkaDamage = regexp.MustCompile(`(Verification of \d+ received messages failed|did not match message).*`)
+
+// librdkafkaPattern selects a test's file, whose other tests run with it.
+func librdkafkaPattern(test string) string { return "^" + test[:4] }
+
 // librdkafka runs the tests that need a broker, with a group protocol for the consumers.
 func librdkafka(protocol string) func(*bed) runner {
 	return func(b *bed) runner {

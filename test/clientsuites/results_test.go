@@ -18,15 +18,11 @@ const (
 	passes  status = "passes"
 	fails   status = "fails"
 	skipped status = "skipped"
-
-	// These are only in the list.
-	races  status = "races"  // the test must pass in one of a few tries
-	varies status = "varies" // it may pass or fail
 )
 
 type result struct {
-	status status
-	detail string
+	Status status
+	Detail string
 }
 
 // results are by the name of the test.
@@ -34,7 +30,7 @@ type results map[string]result
 
 func (all results) count(s status) (n int) {
 	for _, r := range all {
-		if r.status == s {
+		if r.Status == s {
 			n++
 		}
 	}
@@ -48,8 +44,11 @@ func goResults(out string) results {
 	for _, match := range regexp.MustCompile(`(?m)^(=== RUN|--- PASS:|--- SKIP:|--- FAIL:) +(Test\w*)(?: |$)`).FindAllStringSubmatchIndex(out, -1) {
 		mark, name := out[match[2]:match[3]], out[match[4]:match[5]]
 		detail := out[:match[1]]
-		if mark == "=== RUN" {
+		switch mark {
+		case "=== RUN":
 			detail = out
+		case "--- PASS:":
+			detail = ""
 		}
 		all[name] = result{cmp.Or(statuses[mark], fails), detail}
 	}
@@ -94,8 +93,8 @@ func (r junitReport) results() results {
 			all[name] = result{fails, strings.Join(problems, "\n")}
 		case len(c.Skips) > 0:
 			all[name] = result{skipped, c.Skips[0]}
-		case all[name].status != fails: // a failed teardown is a second case of the same name
-			all[name] = result{status: passes}
+		case all[name].Status != fails: // a failed teardown is a second case of the same name
+			all[name] = result{Status: passes}
 		}
 	}
 	return all
@@ -109,7 +108,7 @@ type expectation struct {
 
 // explains reports whether a result is the known failure.
 func (e expectation) explains(r result) bool {
-	return r.status == fails && slices.Contains([]status{fails, races, varies}, e.status) && regexp.MustCompile(e.message).MatchString(r.detail)
+	return r.Status == fails && e.status == fails && regexp.MustCompile(e.message).MatchString(r.Detail)
 }
 
 // readList returns the expected results of a suite's tests in testdata/failures.txt, for the system under test.
@@ -140,18 +139,20 @@ func readList(t *testing.T, suite string) map[string]expectation {
 	return list
 }
 
-// judge fails for each test whose result is not the expected one, and for a run with too few tests.
-func judge(t *testing.T, s suite, list map[string]expectation, all results) {
+// judge returns the tests that have failed without a listed reason. It fails for any other result that
+// is not the expected one, and for a run with too few tests.
+func judge(t *testing.T, s suite, list map[string]expectation, all results) (unexplained []string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		got, want := all[name], cmp.Or(list[name].status, passes)
 		switch {
-		case list[name].explains(got) && want != races:
-		case got.status == passes && slices.Contains([]status{passes, races, varies}, want):
-		case got.status == skipped && want == skipped:
-		case got.status == passes:
+		case list[name].explains(got):
+		case got.Status == fails:
+			unexplained = append(unexplained, name)
+		case got.Status == want:
+		case got.Status == passes:
 			t.Errorf("%s passes: correct its line in testdata/failures.txt", name)
 		default:
-			t.Errorf("%s %s, and the list expects: %s %s. The output ends:\n%s", name, got.status, want, list[name].message, tail(got.detail))
+			t.Errorf("%s %s, and the list expects: %s %s. The output ends:\n%s", name, got.Status, want, list[name].message, tail(got.Detail))
 		}
 	}
 	t.Logf("%s: %d tests ran, %d passed and %d failed; %d cannot run",
@@ -164,8 +165,9 @@ func judge(t *testing.T, s suite, list map[string]expectation, all results) {
 		t.Errorf("the suite has reported %d tests, and has at least %d", len(all), s.tests)
 	}
 	for name := range list {
-		if all[name].status == "" {
+		if all[name].Status == "" {
 			t.Errorf("%s is in testdata/failures.txt, but the suite has not reported it", name)
 		}
 	}
+	return unexplained
 }

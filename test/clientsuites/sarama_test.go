@@ -19,6 +19,8 @@ import (
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
+var saramaDamage = regexp.MustCompile(`(Consumed unexpected (offset|msg)|Unexpected message with index|unique messages to be consumed but got).*`)
+
 // sarama runs the functional tests. Their clients reach five brokers through Toxiproxy.
 func sarama(b *bed) runner {
 	var members []beside.Member

@@ -4,16 +4,18 @@ package clientsuites
 
 import (
 	"flag"
-	"maps"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
-	"syscall"
+	"sync"
 	"testing"
 
 	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/test/support/foreign"
 )
 
 var (
@@ -33,64 +35,105 @@ type suite struct {
 	isBusy bool
 	// start starts the suite's servers.
 	start func(*bed) runner
+	// patternOf returns the pattern that selects a test.
+	patternOf func(test string) string
+	// repeatsAtOnce is how many repeats of a failed test run at the same time, each on its own cluster.
+	repeatsAtOnce int
+	// damage matches what a failed test prints if it has found a lost or wrong record.
+	damage *regexp.Regexp
 }
 
 // runner runs the tests that match a pattern, or all of them.
 type runner func(pattern string) results
 
 var suites = []suite{
-	{name: "franz-go", client: "franz-go", tests: 158, isBusy: true, start: franzGo},
-	{name: "librdkafka", client: "librdkafka", tests: 113, start: librdkafka("classic")},
-	{name: "librdkafka-consumer", client: "librdkafka", tests: 98, start: librdkafka("consumer")},
-	{name: "sarama", client: "sarama", tests: 71, start: sarama},
-	{name: "kafka-python", client: "kafka-python", tests: 67, start: kafkaPython},
+	{name: "franz-go", client: "franz-go", tests: 158, isBusy: true, start: franzGo, patternOf: goPattern, repeatsAtOnce: 1, damage: franzGoDamage},
+	{name: "librdkafka", client: "librdkafka", tests: 113, start: librdkafka("classic"), patternOf: librdkafkaPattern, repeatsAtOnce: 5, damage: librdkafkaDamage},
+	{name: "librdkafka-consumer", client: "librdkafka", tests: 98, start: librdkafka("consumer"), patternOf: librdkafkaPattern, repeatsAtOnce: 5, damage: librdkafkaDamage},
+	{name: "sarama", client: "sarama", tests: 71, start: sarama, patternOf: goPattern, repeatsAtOnce: 2, damage: saramaDamage},
+	{name: "kafka-python", client: "kafka-python", tests: 67, start: kafkaPython, patternOf: pytestPattern, repeatsAtOnce: 1, damage: kafkaPythonDamage},
 }
 
-// sourcesVariable names a suite's directory. It is set only in the process that runs that suite.
-const sourcesVariable = "CLIENT_SUITE_SOURCES"
+func goPattern(test string) string { return "^" + test + "$" }
+
+// machine is shared by the suites' first runs. Repeats take it alone, so that both binaries meet the same load.
+var machine sync.RWMutex
 
 func TestSuites(t *testing.T) {
 	sources := os.Getenv(sourcesVariable)
 	if sources == "" {
 		prepare(t)
 		keepResultsOfAFailure(t)
-		makeAbsolute(t, binary)
-		makeAbsolute(t, keep)
 	}
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
 			if sources != "" {
-				s.runAndJudge(t, sources)
+				s.runHere(t, sources)
 				return
 			}
 			dir := output(t, "./fetch.sh", s.client)
 			if !s.isBusy {
 				t.Parallel()
 			}
-			runInNamespaces(t, dir)
+			s.runAndJudge(t, dir)
 		})
 	}
 }
 
-// triesOfARace is how often a test may run that the list marks with "races".
-const triesOfARace = 3
-
 func (s suite) runAndJudge(t *testing.T, sources string) {
-	list := readList(t, s.name)
-	b := newBed(t, s.name, sources)
-	run := s.start(b)
-	all := run(*only)
-	for name, want := range list {
-		for try := 1; want.status == races && want.explains(all[name]) && try < triesOfARace; try++ {
-			t.Logf("%s runs again after its known failure: %s", name, want.message)
-			again := run(name)
-			all[name] = again[name]
-			maps.DeleteFunc(again, func(_ string, r result) bool { return r.status != fails })
-			maps.Copy(all, again) // such as a crash after the test has passed
+	machine.RLock()
+	first, err := s.runInNamespaces(t, sources, *binary, *only)
+	machine.RUnlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var failures []foreign.Failure
+	for _, name := range judge(t, s, readList(t, s.name), first.Results) {
+		failures = append(failures, foreign.Failure{Name: name, First: first.runOf(name), Repeat: func(binary string) (foreign.Run, error) {
+			return s.repeat(t, sources, binary, name)
+		}})
+	}
+	if damage := s.damageIn(first); damage != "" {
+		failures = append(failures, foreign.Failure{Name: s.name, First: foreign.Run{Output: "see " + first.logs, Damage: damage}})
+	}
+	if len(failures) == 0 {
+		return
+	}
+	if *kafka {
+		for _, f := range failures {
+			t.Errorf("%s has failed: %s\n%s", f.Name, f.First.Output, f.First.Damage)
+		}
+		return
+	}
+	machine.Lock()
+	defer machine.Unlock()
+	foreign.Check(t, *binary, s.repeatsAtOnce, failures)
+}
+
+// repeat runs one test again, on a new cluster.
+func (s suite) repeat(t *testing.T, sources, binary, test string) (foreign.Run, error) {
+	again, err := s.runInNamespaces(t, sources, binary, s.patternOf(test))
+	if err != nil {
+		return foreign.Run{}, err
+	}
+	if got := again.Results[test].Status; got != passes && got != fails {
+		return foreign.Run{}, fmt.Errorf("it has neither passed nor failed; see %s", again.logs)
+	}
+	run := again.runOf(test)
+	run.Damage = s.damageIn(again)
+	return run, nil
+}
+
+// damageIn returns the evidence of a crash, or of a lost or wrong record, also from a test with a listed failure.
+func (s suite) damageIn(r report) string {
+	found := slices.Clone(r.Crashes)
+	for name, result := range r.Results {
+		if line := s.damage.FindString(result.Detail); line != "" && result.Status == fails {
+			found = append(found, name+": "+line)
 		}
 	}
-	judge(t, s, list, all)
-	b.checkNodes()
+	return strings.Join(found, "\n")
 }
 
 // prepare gets the servers, for which the namespaces have no network.
@@ -125,41 +168,6 @@ func keepResultsOfAFailure(t *testing.T) {
 			t.Error(err)
 		}
 	})
-}
-
-// makeAbsolute keeps a flag's path valid in the directories of the suites.
-func makeAbsolute(t *testing.T, path *string) {
-	if *path == "" {
-		return
-	}
-	absolute, err := filepath.Abs(*path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	*path = absolute
-}
-
-// runInNamespaces runs this subtest again in a process that can reach only its own loopback, and that no node outlives.
-func runInNamespaces(t *testing.T, sources string) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	args := []string{"-test.v", "-test.run=^TestSuites$/^" + filepath.Base(t.Name()) + "$", "-ottla=" + *binary, "-tests=" + *only, "-results=" + *keep}
-	if *kafka {
-		args = append(args, "-kafka")
-	}
-	cmd := exec.CommandContext(t.Context(), self, args...)
-	cmd.Env = append(os.Environ(), sourcesVariable+"="+sources, "TMPDIR="+t.TempDir())
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL,
-	}
-	out, err := cmd.CombinedOutput()
-	isFrame := func(line string) bool { return !strings.HasPrefix(line, "    ") || strings.HasPrefix(line, "    ---") }
-	if err != nil {
-		t.Fatalf("%v:\n%s", err, out)
-	}
-	t.Log(strings.TrimSpace(strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(string(out))), isFrame), "")))
 }
 
 // output runs a command that must succeed.

@@ -3,7 +3,6 @@
 package conformance
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,36 +57,18 @@ func readResults(t *testing.T, dir string) (all []result) {
 	return all
 }
 
-// timingRetries is how often a method of testdata/timing.txt may run again.
-const timingRetries = 3
-
-// forgetLostRaces removes the results of the units in which a method of testdata/timing.txt has failed, so that they run again. It returns their classes.
-func forgetLostRaces(t *testing.T, dir string) map[string]bool {
-	classes := map[string]bool{}
-	for _, line := range readLines(t, "testdata/timing.txt") {
-		method, all := line[0], readResults(t, dir)
-		i := slices.IndexFunc(all, func(r result) bool { return r.method == method && r.status == "fail" })
-		if i < 0 {
-			continue
-		}
-		t.Logf("%s runs again after: %s", method, all[i].detail)
-		path := filepath.Join(dir, all[i].unit)
-		if err := errors.Join(os.Remove(path+".result"), os.Remove(path+".log")); err != nil {
-			t.Fatal(err)
-		}
-		class, _, _ := strings.Cut(method, "#")
-		classes[class] = true
-	}
-	return classes
-}
-
 // halfOfCombinedNode is the detail of a case that stopped only the broker of a combined node, which
 // is one process in Ottla. Replica placement is random and often decides which broker a case stops,
 // so the same case can pass in one run and not apply in the next. The list therefore has none of them.
 const halfOfCombinedNode = "shutdown of half a combined node"
 
-// judge fails for a case that does not pass and is not listed, and for a listed method that passes.
-func judge(t *testing.T, all []result, dir string) (passed int) {
+// isFailure reports whether a case applies to Ottla's processes, and has not passed.
+func (r result) isFailure() bool {
+	return r.status == "fail" || (r.status == "internals" && r.detail != halfOfCombinedNode)
+}
+
+// judge returns the cases that do not pass and are not listed. It fails for a listed method that passes.
+func judge(t *testing.T, all []result) (passed int, unexpected []result) {
 	expected := map[string]string{}
 	for _, line := range readLines(t, "testdata/failures.txt") {
 		if len(line) < 3 {
@@ -112,16 +93,13 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 			if r.status == "pass" && sentences[r.method] {
 				counts["of which pass without comparing a sentence"]++
 			}
-		case r.status == "internals" && r.detail == halfOfCombinedNode:
+		case !r.isFailure():
 			counts["expected: internals"]++
 		case listed && !*kafka:
 			counts["expected: "+kind]++
 		default:
 			counts["unexpected"]++
-			t.Errorf("%s %s: %s: %s", r.method, r.name, r.status, r.detail)
-			if *results == "" {
-				t.Log(logTail(filepath.Join(dir, r.unit+".log")))
-			}
+			unexpected = append(unexpected, r)
 		}
 	}
 	for method, kind := range expected {
@@ -130,7 +108,7 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 		}
 	}
 	t.Logf("%d cases: %v", len(all), counts)
-	return counts["pass"]
+	return counts["pass"], unexpected
 }
 
 func logTail(path string) string {

@@ -22,6 +22,7 @@ var (
 	quick   = flag.Bool("quick", false, "run only the classes marked quick")
 	cases   = flag.String("cases", "", "run only the methods whose CLASS#METHOD has this `regexp`")
 	kafka   = flag.Bool("kafka", false, "run against Kafka, where every failure is reported")
+	binary  = flag.String("ottla", "", "the `binary` to test; without it, the checkout is built")
 	results = flag.String("results", "", "keep logs and results in this `directory`, and skip the methods and classes that it has")
 	stop    = flag.Duration("stop-after", 24*time.Hour, "start no method or class after this time; a later run with the same -results resumes")
 	lanes   = flag.Int("lanes", 8, "methods that run at once")
@@ -50,24 +51,25 @@ func TestKafkasSuite(t *testing.T) {
 		}
 	}
 	parallel, serial := readClasses(t, *quick)
-	s := suite{classPath: build(t, slices.Concat(parallel, serial)), results: dir, deadline: time.Now().Add(*stop)}
-	s.runAll(t, parallel, serial)
-	for range timingRetries {
-		classes := forgetLostRaces(t, dir)
-		isOther := func(class string) bool { return !classes[class[strings.LastIndex(class, ".")+1:]] }
-		s.runAll(t, slices.DeleteFunc(slices.Clone(parallel), isOther), slices.DeleteFunc(slices.Clone(serial), isOther))
+	classes := slices.Concat(parallel, serial)
+	s := suite{classPath: build(t, classes), binary: *binary, cases: *cases, results: dir, deadline: time.Now().Add(*stop)}
+	if s.binary == "" && !*kafka {
+		s.binary = servertest.Binary(t)
 	}
+	s.runAll(t, parallel, serial)
 	for _, log := range unfinished(dir) {
 		t.Errorf("%s did not finish:\n%s", filepath.Base(log), logTail(log))
 	}
-	passed, want := judge(t, readResults(t, dir), dir), minPassed
+	passed, unexpected := judge(t, readResults(t, dir))
+	s.checkFailures(t, classes, unexpected)
+	want := minPassed
 	if *quick {
 		want = minPassedQuick
 	}
 	if *cases != "" {
 		want = 1
 	}
-	if passed < want {
+	if passed+len(unexpected) < want { // checkFailures has judged the unexpected ones
 		t.Errorf("%d cases passed, and at least %d must", passed, want)
 	}
 }
@@ -90,6 +92,7 @@ func build(t *testing.T, testClasses []string) string {
 
 type suite struct {
 	classPath, results string
+	binary, cases      string // as their flags
 	deadline           time.Time
 }
 
@@ -130,10 +133,11 @@ func (s suite) jvm(t *testing.T, lanes int, classes []string) *exec.Cmd {
 		"java", "-ea", "-da:org.mockito...", "-Xmx3g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Djava.io.tmpdir="+work, "-Dlog4j2.configurationFile=conformance-log4j2.properties",
 		"-cp", s.classPath)
 	if !*kafka {
-		args = append(args, "-Dottla.binary="+servertest.Binary(t))
+		binary, _ := filepath.Abs(s.binary)
+		args = append(args, "-Dottla.binary="+binary)
 	}
 	results, _ := filepath.Abs(s.results)
-	args = append(args, "conformance.Runner", results, strconv.Itoa(lanes), fmt.Sprint(int(time.Until(s.deadline).Seconds())), *cases)
+	args = append(args, "conformance.Runner", results, strconv.Itoa(lanes), fmt.Sprint(int(time.Until(s.deadline).Seconds())), s.cases)
 	cmd := exec.CommandContext(t.Context(), "unshare", append(args, classes...)...)
 	cmd.Dir = work
 	return cmd
