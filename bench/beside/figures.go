@@ -34,7 +34,7 @@ func (f *Figures) Turn() { f.turns.pass(f.kind) }
 // by their median and range.
 func (f *Figures) Add(name, unit string, value float64) {
 	t := f.table
-	fmt.Fprintf(os.Stderr, "  %-8s %-60s %10.2f %s\n", t.kinds[f.kind].Name, name, value, unit)
+	fmt.Fprintf(os.Stderr, "  %-12s %-60s %10.2f %s\n", t.kinds[f.kind].Name, name, value, unit)
 	i := slices.IndexFunc(t.figures, func(x *figure) bool { return x.name == name })
 	if i < 0 {
 		i, t.figures = len(t.figures), append(t.figures, &figure{name, unit, make([][]float64, len(t.kinds))})

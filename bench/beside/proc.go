@@ -21,12 +21,6 @@ func PeakResidentMB(pid int) (float64, error) {
 	return kb / 1024, err
 }
 
-// DiskReadMB is how much the process has read from disks, not counting the page cache.
-func (n *Node) DiskReadMB() (float64, error) {
-	bytes, err := procField(n.cmd.Process.Pid, "io", "\nread_bytes:")
-	return bytes / (1 << 20), err
-}
-
 func procField(pid int, file, label string) (float64, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if err != nil {

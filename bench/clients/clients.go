@@ -22,6 +22,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 )
 
 //go:embed testdata
@@ -117,6 +119,21 @@ func (c *Client) Do(ctx context.Context, step string) error {
 		return errors.New(strings.TrimSpace(result))
 	}
 	return nil
+}
+
+// LongestStep repeats a step until several in a row have begun after the fault, and succeeded.
+func (c *Client) LongestStep(ctx context.Context, step string, hasHit *atomic.Bool) (longest time.Duration, _ error) {
+	for after := 0; after < 10; time.Sleep(10 * time.Millisecond) {
+		if hasHit.Load() {
+			after++
+		}
+		began := time.Now()
+		if err := c.Do(ctx, step); err != nil {
+			return 0, err
+		}
+		longest = max(longest, time.Since(began))
+	}
+	return longest, nil
 }
 
 // Close kills the program.

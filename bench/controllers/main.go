@@ -7,9 +7,6 @@
 //   - Small change: median of 20 sequential creations of a one-partition topic.
 //   - Slowest heartbeat: of one broker, while another falls silent, is fenced and returns.
 //   - Failover and start: until the next topic is created.
-//   - -scale: two clusters, one ten times as large, with topics of 1,000 partitions. Small changes run
-//     2 ms apart while a broker that holds every partition is fenced. Memory is the active controller's
-//     RSS before that, and load time runs from the start of all three controllers to the next change.
 //
 // The slowest small change waits for the disk, which all three controllers share.
 package main
@@ -24,11 +21,7 @@ import (
 
 func main() {
 	partitions := flag.Int("partitions", 200_000, "how many partitions the cluster grows to, of three replicas each")
-	tenfold := flag.Bool("scale", false, "compare the cluster with one that has ten times the partitions")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error {
-		if *tenfold {
-			return scale(dir, k, *partitions, out)
-		}
 		return measure(dir, k, *partitions, out)
 	})
 }

@@ -36,18 +36,15 @@ type run struct {
 	stubs                  sync.WaitGroup
 	stopStubs              context.CancelFunc
 
-	tls      *tls.Config     // of the clients that log in
-	backlogs map[int]backlog // by the number of workers
+	tls *tls.Config // of the clients that log in
 }
 
 var brokerSettings = []string{
 	"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=4",
-	"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
-	"share.coordinator.state.topic.num.partitions=4", "socket.listen.backlog.size=4096",
+	"socket.listen.backlog.size=4096",
 	"log.cleaner.dedupe.buffer.size=16777216", // Kafka takes it from its heap
 	"group.initial.rebalance.delay.ms=500",
 	"group.consumer.heartbeat.interval.ms=500", "group.consumer.min.heartbeat.interval.ms=500",
-	"group.share.heartbeat.interval.ms=500", "group.share.min.heartbeat.interval.ms=500",
 }
 
 func (r *run) isKafka() bool { return r.Kind.Name == "Kafka" }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"time"
 
@@ -112,56 +111,4 @@ func (c *consumer) fetch(epoch, waitMs int32) error {
 		}
 	}
 	return errors.Join(err, errorOf("Fetch", resp.ErrorCode))
-}
-
-// measureRefusedSessions takes all slots, and compares fetches that ask for a session with those that do not.
-func measureRefusedSessions(r *run) error {
-	const connections, fetches = 8, 1500
-	const turns = 9
-	c := &crowd{size: connections, addr: r.node.Addr}
-	defer c.leave()
-	conns, err := c.connect(net.Dialer{})
-	if err != nil {
-		return err
-	}
-	ends, err := endOffsets(conns[0], fetchTopic)
-	if err != nil {
-		return err
-	}
-	r.out.Turn()
-	for i := range 2 * *slots { // Kafka divides its slots among shards, which take requests in turns
-		taker := newConsumer(conns[0], i, ends)
-		if err := taker.fetch(newSession, 0); err != nil {
-			return err
-		}
-	}
-	cost := func(epoch int32) (micros float64, err error) {
-		before, errBefore := r.node.PreciseCPU()
-		c.all(func(i int) error {
-			consumer := newConsumer(conns[i], i, ends)
-			for range fetches {
-				if err := consumer.fetch(epoch, 0); err != nil {
-					return err
-				}
-				if consumer.session != 0 {
-					return errors.New("a session slot was still free")
-				}
-			}
-			return nil
-		})
-		after, errAfter := r.node.PreciseCPU()
-		return float64((after - before).Microseconds()) / (connections * fetches), errors.Join(errBefore, errAfter, c.firstFailure())
-	}
-	for turn := range 1 + turns {
-		plain, errPlain := cost(noSession)
-		refused, errRefused := cost(newSession)
-		if err := errors.Join(errPlain, errRefused); err != nil {
-			return err
-		}
-		if turn > 0 {
-			r.out.Add("fetch: CPU time of a plain fetch", "µs", plain)
-			r.out.Add(fmt.Sprintf("fetch: refused one of %d sessions, in plain fetches", *slots), "", refused/plain)
-		}
-	}
-	return nil
 }

@@ -13,16 +13,12 @@
 //   - metadata (2,000): Each asks once for all of 2,000 topics with ten partitions and three replicas,
 //     with a receive buffer of 64 KiB.
 //   - fetch (5,000): Each makes ten fetches that wait 200 ms on four idle partitions, and asks for a
-//     session until it has one. Afterwards all -slots are taken, and eight connections compare refused
-//     fetches with plain ones.
+//     session until it has one.
 //   - consumer, classic (2,000): A group of that protocol starts on 2,000 partitions. Then its members
 //     are replaced in four waves, each once all have their share. Members heartbeat every 500 ms.
 //   - pattern (2,000): The same as consumer, by a regular expression that matches 20,000 topics.
 //   - login (5,000): Each connects with TLS 1.3 (X25519, ECDSA P-256), logs in with SCRAM-SHA-256, and
 //     asks for one topic.
-//   - share-small (200): A share group accepts 200 records of 200 bytes for each worker, from 100
-//     partitions. A batch has one record, and a fetch asks for ten.
-//   - share-large (200): The same with 5,000 records for each worker, in batches and fetches of 500.
 //
 // For all loads:
 //
@@ -57,7 +53,7 @@ import (
 )
 
 var (
-	loadNames = flag.String("loads", "metadata,fetch,consumer,pattern,classic,login,share-small,share-large", "what to measure")
+	loadNames = flag.String("loads", "metadata,fetch,consumer,pattern,classic,login", "what to measure")
 	clients   = flag.Int("clients", 0, "the size of the large crowd, if it is not the load's own; the small one has a tenth")
 	memoryMiB = flag.Int("memory", 768, "Ottla's GOMEMLIMIT in MiB; Kafka gets three quarters of it as its heap")
 	slots     = flag.Int("slots", 1000, "max.incremental.fetch.session.cache.slots")
@@ -79,19 +75,15 @@ type load struct {
 	prepare func(ctx context.Context, r *run) error
 	// gather does what is not measured, such as connecting, and returns the measured part.
 	gather func(ctx context.Context, r *run, c *crowd) (arrive func() error, err error)
-	// finish, if it is set, measures something else at the end.
-	finish func(r *run) error
 }
 
 var loads = []load{
 	{name: "metadata", clients: 2000, overwhelms: true, prepare: prepareMetadata, gather: gatherMetadata},
-	{name: "fetch", clients: 5000, prepare: prepareFetch, gather: gatherFetch, finish: measureRefusedSessions},
+	{name: "fetch", clients: 5000, prepare: prepareFetch, gather: gatherFetch},
 	{name: "consumer", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, consumerByName)},
 	{name: "pattern", clients: 2000, overwhelms: true, prepare: preparePattern, gather: rolling(patternTopics, consumerByPattern)},
 	{name: "classic", clients: 2000, prepare: prepareGroup, gather: rolling(groupPartitions, classicMember)},
 	{name: "login", clients: 5000, prepare: prepareLogin, gather: gatherLogin},
-	{name: "share-small", clients: 200, prepare: prepareShare, gather: smallBatches.gather},
-	{name: "share-large", clients: 200, prepare: prepareShare, gather: largeBatches.gather},
 }
 
 func main() {
@@ -159,11 +151,6 @@ func (r *run) measureLoad(ctx context.Context, voters *beside.Kind) error {
 	}
 	r.out.Add(r.load.name+": elections", "", float64(after.quorum-epochs.quorum))
 	r.out.Add(r.load.name+": leader changes by fencing", "", float64(after.partitions-epochs.partitions))
-	if r.load.finish != nil {
-		if err := r.load.finish(r); err != nil {
-			return err
-		}
-	}
 	return r.profile(ctx, large)
 }
 

@@ -18,28 +18,29 @@ import (
 // topicPrefix is what the producers' users may write to.
 const topicPrefix = "bench."
 
-// cluster is the three nodes of ottla init. It has at most one topic.
+// cluster is the three nodes of ottla init. Its loads use one topic at a time.
 type cluster struct {
 	beside.Cluster
 	out       *beside.Figures
 	disk      zones.Disk
+	files     *beside.Init
 	admin     *kgo.Client
+	login     []kgo.Opt // of franz-go's user
 	producers []producer
 
 	topic  string
 	topics int // so far
 }
 
-func (c *cluster) launch(ctx context.Context, hasFsyncs bool) error {
-	files, err := ottla.Init(c.Dir)
+func (c *cluster) launch(ctx context.Context, hasFsyncs bool) (err error) {
+	if c.files, err = ottla.Init(c.Dir); err != nil {
+		return err
+	}
+	members, err := c.files.Members(hasFsyncs)
 	if err != nil {
 		return err
 	}
-	members, err := files.Members(hasFsyncs)
-	if err != nil {
-		return err
-	}
-	if c.ClientOptions, err = files.ClientOptions(); err != nil {
+	if c.ClientOptions, err = c.files.ClientOptions(); err != nil {
 		return err
 	}
 	c.Settings = []string{"log.segment.delete.delay.ms=0"} // the files of a deleted topic take memory
@@ -57,7 +58,7 @@ func (c *cluster) launch(ctx context.Context, hasFsyncs bool) error {
 	if *crash {
 		return nil
 	}
-	return c.addProducers(files)
+	return c.addProducers()
 }
 
 func (c *cluster) close() {
@@ -73,10 +74,22 @@ func (c *cluster) close() {
 	}
 }
 
-// createTopic returns once each partition has a record, and all its replicas.
-func (c *cluster) createTopic(ctx context.Context, partitions int) error {
+func (c *cluster) nameTopic() {
 	c.topics++
 	c.topic = fmt.Sprint(topicPrefix, c.topics)
+}
+
+// withTopic calls f with a new topic, and then deletes the topic.
+func (c *cluster) withTopic(ctx context.Context, partitions int, f func() error) error {
+	if err := c.createTopic(ctx, partitions); err != nil {
+		return err
+	}
+	return errors.Join(f(), c.deleteTopic(ctx))
+}
+
+// createTopic returns once each partition has a record, and all its replicas.
+func (c *cluster) createTopic(ctx context.Context, partitions int) error {
+	c.nameTopic()
 	const mostAtOnce = 9000 // a controller refuses a request that makes over 10,000 records
 	if err := (beside.Topic{Name: c.topic, Partitions: min(partitions, mostAtOnce), Replicas: 3}).Create(ctx, c.admin); err != nil {
 		return err
@@ -141,7 +154,7 @@ func (c *cluster) deleteTopic(ctx context.Context) error {
 		return fmt.Errorf("delete %s: %w", c.topic, err)
 	}
 	return beside.Until(ctx, "the deletion of "+c.topic, 100*time.Millisecond, func() bool {
-		left, _ := filepath.Glob(filepath.Join(c.Dir, "*", c.topic+"-*")) // the pattern is valid
+		left, _ := filepath.Glob(filepath.Join(c.Dir, c.Kind.Name+"-*", c.topic+"-*")) // the pattern is valid
 		return len(left) == 0
 	})
 }

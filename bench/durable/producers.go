@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -51,24 +52,20 @@ type producer struct {
 	close func()
 }
 
-func (c *cluster) addProducers(files *beside.Init) error {
+func (c *cluster) addProducers() error {
+	if err := c.addFranzGoUser(); err != nil {
+		return err
+	}
 	for name := range strings.SplitSeq(*clientNames, ",") {
-		format := librdkafka
-		if name == java {
-			format = java
-		}
-		login, err := files.AddUser(c.Brokers[0], name, "--prefix", topicPrefix, "--client", format)
-		if err != nil {
-			return err
-		}
 		p := producer{name: name, close: func() {}}
+		var err error
 		switch name {
 		case franzGo:
-			p.run = func(l load, onWindow func()) (float64, error) { return c.runFranzGo(login, l, onWindow) }
+			p.run = c.runFranzGo
 		case java:
-			err = p.start(c.Dir, "Producer.java", login, "java", "-Xmx512m", "-cp", flag.Lookup("kafka-libs").Value.String()+"/*")
+			err = p.start(c, "Producer.java", "java", "-Xmx512m", "-cp", flag.Lookup("kafka-libs").Value.String()+"/*")
 		case librdkafka:
-			err = p.start(c.Dir, "producer.py", login, "python3")
+			err = p.start(c, "producer.py", "python3")
 		default:
 			err = fmt.Errorf("-clients: %q is none of %s, %s and %s", name, franzGo, java, librdkafka)
 		}
@@ -80,11 +77,38 @@ func (c *cluster) addProducers(files *beside.Init) error {
 	return nil
 }
 
+// addUser returns the path of a new user's file for a library.
+func (c *cluster) addUser(name, library string) (string, error) {
+	return c.files.AddUser(c.Brokers[0], name, "--prefix", topicPrefix, "--client", library)
+}
+
+func (c *cluster) addUserSettings(name, library string) (*properties.Properties, error) {
+	file, err := c.addUser(name, library)
+	if err != nil {
+		return nil, err
+	}
+	return properties.LoadFile(file, properties.UTF8)
+}
+
+func (c *cluster) addFranzGoUser() error {
+	login, err := c.addUserSettings(franzGo, librdkafka)
+	if err != nil {
+		return err
+	}
+	auth := scram.Auth{User: login.GetString("sasl.username", ""), Pass: login.GetString("sasl.password", "")}
+	c.login = []kgo.Opt{kgo.SeedBrokers(strings.Split(login.GetString("bootstrap.servers", ""), ",")...), kgo.SASL(auth.AsSha512Mechanism())}
+	return nil
+}
+
 // start runs a program of testdata, which stays for all loads, so that its JVM stays warm. For each line
 // "TOPIC LEAD_IN_MS WINDOW_MS [SETTING]", it prints "window", then the records per second, and then "closed".
-func (p *producer) start(dir, program, login string, interpreter ...string) error {
+func (p *producer) start(c *cluster, program string, interpreter ...string) error {
+	login, err := c.addUser(p.name, p.name)
+	if err != nil {
+		return err
+	}
 	source, err := sources.ReadFile("testdata/" + program)
-	path := filepath.Join(dir, program)
+	path := filepath.Join(c.Dir, program)
 	cmd := exec.Command(interpreter[0], append(interpreter[1:], path, login)...)
 	cmd.Stderr = os.Stderr
 	in, errIn := cmd.StdinPipe()
@@ -112,14 +136,9 @@ func ask(in io.Writer, lines *bufio.Reader, l load, onWindow func()) (rate float
 	return rate, nil
 }
 
-func (c *cluster) runFranzGo(loginFile string, l load, onWindow func()) (float64, error) {
-	login, err := properties.LoadFile(loginFile, properties.UTF8)
-	if err != nil {
-		return 0, err
-	}
-	auth := scram.Auth{User: login.GetString("sasl.username", ""), Pass: login.GetString("sasl.password", "")}
-	client, err := kgo.NewClient(append(c.ClientOptions, kgo.SeedBrokers(strings.Split(login.GetString("bootstrap.servers", ""), ",")...),
-		kgo.SASL(auth.AsSha512Mechanism()), kgo.DefaultProduceTopic(l.topic), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+func (c *cluster) runFranzGo(l load, onWindow func()) (float64, error) {
+	client, err := kgo.NewClient(slices.Concat(c.ClientOptions, c.login,
+		[]kgo.Opt{kgo.DefaultProduceTopic(l.topic), kgo.ProducerBatchCompression(kgo.NoCompression())})...)
 	if err != nil {
 		return 0, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,31 +23,23 @@ var warmMemory = sync.OnceValue(func() *beside.WarmMemory { return beside.NewWar
 // topicLimitMB is the size at which the next producer gets a new topic, so that the files fit into memory.
 const topicLimitMB = 600
 
-// warmUp gives Ottla one short run of each producer, which is enough for the producer's JVM.
-func (c *cluster) warmUp(ctx context.Context) error {
-	const partitions = 30
-	each, runs := 2500*time.Millisecond, len(c.producers)
-	if c.Kind.IsKafka() {
-		each = 10 * time.Second
-		runs = int(*warmUp / each)
-	}
-	for i := range runs {
-		if err := c.createTopic(ctx, partitions); err != nil {
-			return err
+// measureRates goes on after a size that has failed.
+func (c *cluster) measureRates(ctx context.Context) (failures error) {
+	for size := range strings.SplitSeq(*sizes, ",") {
+		partitions, err := strconv.Atoi(size)
+		if err != nil {
+			return fmt.Errorf("-partitions: %w", err)
 		}
-		_, err := c.producers[i%len(c.producers)].run(load{topic: c.topic, window: each}, func() {})
-		if err := errors.Join(err, c.deleteTopic(ctx)); err != nil {
-			return err
+		c.out.Turn()
+		if err := c.withTopic(ctx, partitions, func() error { return c.measureProducers(ctx, partitions) }); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%d partitions: %w", partitions, err))
 		}
 	}
-	return nil
+	return failures
 }
 
-// measureRates runs each producer on a topic of that size.
-func (c *cluster) measureRates(ctx context.Context, partitions int) error {
-	if err := c.createTopic(ctx, partitions); err != nil {
-		return err
-	}
+// measureProducers runs each producer on the topic, which has that size.
+func (c *cluster) measureProducers(ctx context.Context, partitions int) error {
 	writtenMB := 0.0
 	for _, p := range c.producers {
 		variants := []string{""}
@@ -68,7 +61,7 @@ func (c *cluster) measureRates(ctx context.Context, partitions int) error {
 			writtenMB += rate * (*leadIn + *window).Seconds()
 		}
 	}
-	return c.deleteTopic(ctx)
+	return nil
 }
 
 // measureRate reports one run, and returns its MB/s.

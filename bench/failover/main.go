@@ -81,7 +81,7 @@ func (r *run) failOver(fault, topic string) error {
 	if !isKnown {
 		return errors.New("there is no such fault")
 	}
-	leader, err := r.createTopic(ctx, topic, isController)
+	leader, err := r.CreateFailoverTopic(ctx, topic, isController)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (r *run) failOver(fault, topic string) error {
 		}
 		defer client.Close()
 		working.Go(func() (err error) {
-			longest[i], err = longestStep(ctx, client, role.step, &hasHit)
+			longest[i], err = client.LongestStep(ctx, role.step, &hasHit)
 			return err
 		})
 	}
@@ -109,7 +109,7 @@ func (r *run) failOver(fault, topic string) error {
 	errSignal := leader.Signal(signal)
 	hasHit.Store(true)
 	if isController {
-		survivor := beside.Quorum{Broker: r.Brokers[next(leader.ID)-1], Timeout: 500 * time.Millisecond}
+		survivor := beside.Quorum{Broker: r.Brokers[leader.ID%3], Timeout: 500 * time.Millisecond}
 		took, err := survivor.NextTopic("after-"+topic, 2*time.Minute)
 		if err != nil {
 			return err
@@ -127,37 +127,6 @@ func (r *run) failOver(fault, topic string) error {
 	}
 	leader.End(signal)
 	return leader.Start()
-}
-
-func next(id int32) int32 { return id%3 + 1 }
-
-// createTopic waits until all brokers are back, and returns the leader of a new topic.
-func (r *run) createTopic(ctx context.Context, name string, onController bool) (*beside.Node, error) {
-	time.Sleep(2 * time.Second) // for a thawed node to learn what it has missed
-	client, err := r.Client()
-	if err := errors.Join(err, r.AwaitBrokers(ctx)); err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	first, _, err := beside.QuorumLeader(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	if !onController {
-		first = next(first)
-	}
-	topic := beside.Topic{Name: name, Partitions: 1, On: [][]int32{{first, next(first), next(next(first))}}}
-	if err := topic.Create(ctx, client); err != nil {
-		return nil, err
-	}
-	return r.Brokers[first-1], beside.Until(ctx, "three replicas in sync behind their first", 10*time.Millisecond, func() bool {
-		md, err := beside.Metadata(ctx, client, name)
-		if err != nil || len(md.Topics[0].Partitions) == 0 {
-			return false
-		}
-		p := md.Topics[0].Partitions[0]
-		return p.Leader == first && len(p.ISR) == 3
-	})
 }
 
 // role is a library's producer or consumer.
@@ -209,19 +178,4 @@ func (r *run) feed(ctx context.Context, topic string) (stop func(), _ error) {
 		}
 	}()
 	return producer.Close, nil
-}
-
-// longestStep repeats a step until several in a row have begun after the fault, and succeeded.
-func longestStep(ctx context.Context, client *clients.Client, step string, hasHit *atomic.Bool) (longest time.Duration, _ error) {
-	for after := 0; after < 10; time.Sleep(10 * time.Millisecond) {
-		if hasHit.Load() {
-			after++
-		}
-		began := time.Now()
-		if err := client.Do(ctx, step); err != nil {
-			return 0, err
-		}
-		longest = max(longest, time.Since(began))
-	}
-	return longest, nil
 }

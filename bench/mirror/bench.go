@@ -34,7 +34,6 @@ var quickDeletion = []string{"log.segment.delete.delay.ms=100", "log.retention.c
 type bench struct {
 	options
 	ottla, kafka *beside.Kind
-	other        *beside.Kind // the binary of -other
 	dir          string
 	out          *beside.Figures
 

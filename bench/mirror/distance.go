@@ -2,16 +2,13 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ottla-io/ottla/bench/beside"
 )
@@ -92,59 +89,4 @@ func (b *bench) consumeFar(ctx context.Context, topic string) (float64, error) {
 	before, start := read.Load(), time.Now()
 	time.Sleep(window)
 	return float64(read.Load()-before) / 1e6 / time.Since(start).Seconds(), err
-}
-
-// lag times each record from when it was due at the source's producer until a consumer has it from the mirror.
-func (b *bench) lag(ctx context.Context) error {
-	const interval, leadIn = time.Millisecond, 3 * time.Second
-	n, topic, err := b.farMirrorOf(ctx, "lag")
-	if err != nil {
-		return err
-	}
-	producer, err := b.source.client(b.near, kgo.ProducerLinger(0))
-	if err != nil {
-		return err
-	}
-	defer producer.Close()
-	consumer, err := n.client(b.far, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().At(1)))
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-	count, start := int((leadIn+b.window)/interval), time.Now()
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error {
-		value, first := beside.RecordValue(recordSize), kgo.AbortingFirstErrPromise(producer)
-		for i := 0; i < count && ctx.Err() == nil; i++ {
-			due := time.Duration(i) * interval
-			time.Sleep(due - time.Since(start))
-			key := binary.BigEndian.AppendUint64(nil, uint64(due))
-			producer.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Key: key, Value: value}, first.Promise())
-		}
-		return first.Err()
-	})
-	var lags []float64
-	group.Go(func() error {
-		for got := 0; got < count; {
-			fetches := consumer.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				return err
-			}
-			now := time.Since(start)
-			for r := range fetches.RecordsAll() {
-				if due := time.Duration(binary.BigEndian.Uint64(r.Key)); due >= leadIn {
-					lags = append(lags, (now-due).Seconds()*1000)
-				}
-				got++
-			}
-		}
-		return nil
-	})
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	slices.Sort(lags)
-	b.add("80 ms, 1,000 records/s: median lag", "ms", lags[len(lags)/2])
-	b.add(farLag, "ms", lags[len(lags)*99/100])
-	return nil
 }

@@ -9,11 +9,8 @@ const (
 	consumerRate = "loopback: consumer"
 	farMirror    = "80 ms: mirror"
 	farConsumer  = "80 ms: consumer"
-	farLag       = "80 ms, 1,000 records/s: p99 lag"
 	offsetsAge   = "80 ms, many groups: highest age of the offsets"
 	planTime     = "80 ms, many groups: plan"
-	rateRatio    = "other: rate, this binary / the other"
-	cpuRatio     = "other: CPU time, this binary / the other"
 	idleMemory   = "%d idle partitions: added memory"
 	idleCPU      = "%d idle partitions: added CPU time"
 )

@@ -131,9 +131,6 @@ func (r *race) copy(ctx context.Context, to *node, topic string, interval time.D
 	perGB := 1000 / float64(r.megabytes)
 	account := func(sign float64) (errs error) {
 		for n, sum := range map[*beside.Node]*float64{r.source.Node: &c.source, to.Node: &c.destination, r.maker: &c.maker} {
-			if n == nil { // the step other has no MirrorMaker
-				continue
-			}
 			cpu, err := n.PreciseCPU()
 			*sum, errs = *sum+sign*cpu.Seconds()*perGB, errors.Join(errs, err)
 		}

@@ -17,14 +17,10 @@
 //     dedicated mode with its defaults, but without heartbeats, and writes to an Ottla node of its own.
 //   - distance: At 80 ms: the mirror's rate for 144 MB, from the start of ottla mirror resume. The
 //     consumer's rate is what it reads from its socket in 4 s, after the first 2 MB.
-//   - lag: At 80 ms and 1,000 records/s: from when a record is due at the source's producer until a
-//     consumer beside the mirror has it.
 //   - groups: At 80 ms: -groups groups commit new offsets for all partitions for two windows, every 5 s
 //     or as often as the source allows. The highest ottla_mirror_group_offsets_age_seconds in three
 //     windows, including the first copy; then the time of plan --json, which must show every group's
 //     last offsets. With a short -window, they are not copied yet, and the step fails.
-//   - other: Runs only if -steps names it. This binary and that of -other copy the same -mb on
-//     loopback, and take turns at going first. The ratios are those within each round.
 //   - idle: The mean RSS and the CPU time of a node that mirrors -idle partitions, less those of a node
 //     that has the same as its own; also for a tenth of them. Topics have 100 partitions of one record.
 //     The source is Ottla, because Kafka needs an open file for each partition.
@@ -61,25 +57,25 @@ type options struct {
 	makerLibs, logs, profiles       string
 }
 
-const allSteps = "loopback,distance,lag,groups,idle"
+const allSteps = "loopback,distance,groups,idle"
 
 var steps = map[string]func(*bench, context.Context) error{
-	"loopback": (*bench).loopback, "distance": (*bench).distance, "lag": (*bench).lag, "idle": (*bench).idleCosts,
-	"groups": (*bench).manyGroups, "other": (*bench).besideOther,
+	"loopback": (*bench).loopback, "distance": (*bench).distance, "idle": (*bench).idleCosts,
+	"groups": (*bench).manyGroups,
 }
 
 func main() {
 	b := &bench{}
 	b.steps = strings.Split(allSteps, ",")
-	flag.Func("steps", "what is measured (default "+allSteps+"); the step other needs -other", b.setSteps)
+	flag.Func("steps", "what is measured (default "+allSteps+")", b.setSteps)
 	flag.Func("create", "more `flags` of ottla mirror create, such as '--connections 4'", func(s string) error {
 		b.mirrorFlags = strings.Fields(s)
 		return nil
 	})
-	flag.IntVar(&b.megabytes, "mb", 500, "the backlog of each round of the steps loopback and other")
-	flag.IntVar(&b.rounds, "rounds", 3, "rounds of the steps loopback and other; the output has medians and ranges")
+	flag.IntVar(&b.megabytes, "mb", 500, "the backlog of each round of the step loopback")
+	flag.IntVar(&b.rounds, "rounds", 3, "rounds of the step loopback; the output has medians and ranges")
 	flag.IntVar(&b.idle, "idle", 10_000, "the step idle compares so many `partitions` with a tenth of them; a multiple of 1,000")
-	flag.DurationVar(&b.window, "window", 15*time.Second, "length of a measurement in the steps lag, groups and idle")
+	flag.DurationVar(&b.window, "window", 15*time.Second, "length of a measurement in the steps groups and idle")
 	flag.IntVar(&b.groups, "groups", 15_000, "consumer groups in the step groups")
 	flag.DurationVar(&b.warmUp, "warmup", time.Minute, "how long the step loopback runs before it counts")
 	flag.StringVar(&b.makerLibs, "maker-libs", os.Getenv("MIRROR_MAKER_LIBS"), "`directory` with the jars of MirrorMaker 2")
@@ -97,7 +93,7 @@ func main() {
 		if err := b.check(kinds); err != nil {
 			return err
 		}
-		b.ottla, b.other, b.kafka, b.dir, b.out = kinds[0], kinds[1], kinds[len(kinds)-1], dir, out
+		b.ottla, b.kafka, b.dir, b.out = kinds[0], kinds[1], dir, out
 		return b.measure(ctx)
 	})
 }
@@ -117,13 +113,9 @@ func (o *options) check(kinds []*beside.Kind) error {
 	for _, k := range kinds {
 		names = append(names, k.Name)
 	}
-	want := []string{"Ottla", "Kafka"}
-	if slices.Contains(o.steps, "other") {
-		want = []string{"Ottla", "Other1", "Kafka"}
-	}
 	switch {
-	case !slices.Equal(names, want):
-		return errors.New("this program does not support -only and -journal, and needs one -other exactly if -steps has other")
+	case !slices.Equal(names, []string{"Ottla", "Kafka"}):
+		return errors.New("this program does not support -only, -journal and -other")
 	case o.makerLibs == "" && slices.Contains(o.steps, "loopback"):
 		return errors.New("set MIRROR_MAKER_LIBS or -maker-libs: export MIRROR_MAKER_LIBS=$(test/interop/libs.sh mirror-maker)")
 	case o.idle <= 0 || o.idle%(10*idleTopicPartitions) != 0:

@@ -18,26 +18,16 @@ import (
 	"github.com/ottla-io/ottla/bench/zones"
 )
 
-// layout is where and how the nodes of a cluster run.
-type layout string
-
-const (
-	inZones     layout = "zones"
-	withJournal layout = "journal"
-	onLoopback  layout = "loopback"
-)
-
 // The topics that every cluster has. Broker 1 leads their one partition.
 const replicated, unreplicated = "replicated", "unreplicated"
 
 var allBrokers, firstBroker = []int32{1, 2, 3}, []int32{1}
 
 // cluster is three nodes that are both broker and controller, on a network of their own. Node N runs
-// on host N, and remote clients run on host 4. With onLoopback, everything runs on host 1.
+// on host N, and remote clients run on host 4.
 type cluster struct {
 	beside.Cluster
 	network   *zones.Network
-	disk      zones.Disk
 	admin     *kgo.Client
 	roundTrip time.Duration
 	during    string
@@ -49,19 +39,19 @@ func (c *cluster) leaderHost() *zones.Host { return c.network.Hosts[0] }
 func (c *cluster) clientHost() *zones.Host { return c.network.Hosts[3] }
 
 // start starts the cluster. The caller calls stop even if it fails.
-func (c *cluster) start(ctx context.Context, s *system, l layout) (err error) {
+func (c *cluster) start(ctx context.Context, s *system) (err error) {
 	if c.network, err = zones.New(4); err != nil {
 		return err
 	}
 	c.topics = map[string]bool{}
 	c.Cluster = beside.Cluster{
-		Dir: filepath.Join(s.dir, string(l)), Kind: s.kind, StaticQuorum: true, ClientOptions: []kgo.Opt{kgo.Dialer(c.leaderHost().Dial)},
+		Dir: s.dir, Kind: s.kind, StaticQuorum: true, ClientOptions: []kgo.Opt{kgo.Dialer(c.leaderHost().Dial)},
 		// Finished measurements must not fill the disk.
 		Settings: []string{"min.insync.replicas=2", "log.segment.delete.delay.ms=100", "log.retention.check.interval.ms=5000"},
 	}
 	var members []beside.Member
 	for _, id := range allBrokers {
-		m := c.member(s, l, id)
+		m := c.member(s, id)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(m.Log), 0o755), os.WriteFile(m.Log, nil, 0o644)); err != nil {
 			return err
 		}
@@ -79,21 +69,12 @@ func (c *cluster) start(ctx context.Context, s *system, l layout) (err error) {
 	return errors.Join(c.create(ctx, replicated, 1, nil, allBrokers), c.create(ctx, unreplicated, 1, nil, firstBroker))
 }
 
-func (c *cluster) member(s *system, l layout, id int32) beside.Member {
+func (c *cluster) member(s *system, id int32) beside.Member {
 	host := c.network.Hosts[id-1]
 	ip := host.IP
-	if l == onLoopback {
-		host, ip = c.leaderHost(), fmt.Sprint("127.0.0.", id)
-	}
 	m := beside.Member{
 		ID: id, Broker: ip + ":9092", Controller: ip + ":9093", Under: host.Prefix(),
-		Log: filepath.Join(cmp.Or(s.logs, s.dir), fmt.Sprintf("%s-%s-%d.log", s.kind.Name, l, id)),
-	}
-	if l == withJournal || s.isKafka() {
-		m.Around = c.disk.Do
-	}
-	if l == withJournal {
-		m.Settings = append(m.Settings, "ottla.log.journal.enable=true")
+		Log: filepath.Join(cmp.Or(s.logs, s.dir), fmt.Sprintf("%s-%d.log", s.kind.Name, id)),
 	}
 	if s.kind.Name == "Ottla" || s.kind.Name == pinned {
 		for _, line := range s.settings {

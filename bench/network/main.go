@@ -15,8 +15,6 @@
 //
 // The steps measure:
 //
-//   - tcp: One connection that does nothing else, with the kernel's buffers and with the largest send
-//     buffer.
 //   - latency: Single 1 KB records without linger, from send to acknowledgement. The acks=all producer
 //     runs in the leader's zone. The unreplicated one runs in another zone, so both writes need one
 //     round trip.
@@ -26,25 +24,15 @@
 //     on an empty disk would measure a cold JVM.
 //   - clients: From another zone and with autotuned client sockets: one connection with five 1 MB
 //     batches in flight, and one that fetches 1 MB from each of 16 partitions.
-//   - loopback: All nodes on one host: their CPU time and the latency for 2,000 records/s on six
-//     partitions, and their CPU time for 1 MB batches. Fifteen and five short rounds; not Kafka.
 //   - small: At 10 ms: the nodes' CPU time for 10,000 records/s with acks=1 and no linger, on six
 //     partitions.
-//   - stall: At 20 ms: the leader's peak RSS and socket memory while -mb are written with acks=1, with
-//     a frozen follower and without. Then its socket memory for 1,000 consumers that never read.
-//   - journal: 1,000 records/s from another zone to 300 partitions with spread leaders, without and
-//     with flush.messages=1. An fsync takes 3 ms, and Ottla has its journal on.
-//   - soak: Ottla at 80 ms with 1% loss and 100 Mbit/s on each link. Six producers write with acks=all
-//     as fast as they can, and consumers check every record on its leader; the followers' logs are not
-//     compared. Elections are counted from epochs, fencings and demotions from the logs.
 //
 // A transfer is measured for -window or -mb, whichever ends first, after a lead-in of 200 ms plus 20
 // round trips or half of -mb. Its client repeats one encoded request, so it needs little CPU time. When
 // the delay changes, all connections are reset, because TCP would keep its old estimates.
 //
 // The rate with RF 3 is from four connections. Kafka handles one request of each at a time, so it has 4
-// MB in flight and Ottla up to 20 MB. Ottla can exceed plain TCP because it gives a busy connection a
-// larger send buffer than autotuning does. Rates at 2 ms vary so widely on two cores that one can
+// MB in flight and Ottla up to 20 MB. Rates at 2 ms vary so widely on two cores that one can
 // exceed the rate without delay.
 package main
 
@@ -66,13 +54,13 @@ import (
 type options struct {
 	steps, settings       []string
 	roundTrips            []time.Duration
-	window, warmUp, soak  time.Duration
+	window, warmUp        time.Duration
 	megabytes, rounds     int
-	producers, soakMbit   int
+	producers             int
 	logs, during, systems string
 }
 
-const allSteps = "tcp,latency,throughput,catch-up,clients,loopback,small,stall,journal,soak"
+const allSteps = "latency,throughput,catch-up,clients,small"
 
 // The columns besides Ottla, Kafka and those of -other.
 const pinned, tuned = "Pinned", "Tuned"
@@ -92,8 +80,6 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 1, "how often each step runs at each round trip; the output has medians and ranges")
 	flag.IntVar(&o.producers, "producers", 4, "connections of the step throughput")
 	flag.DurationVar(&o.warmUp, "warmup", time.Minute, "traffic on each Kafka before it is measured")
-	flag.DurationVar(&o.soak, "soak", 10*time.Minute, "length of the step soak")
-	flag.IntVar(&o.soakMbit, "soak-mbit", 100, "Mbit/s of each link in the step soak")
 	flag.StringVar(&o.logs, "logs", "", "a `directory` that keeps the nodes' logs")
 	flag.StringVar(&o.during, "during", "", "a shell `command` that runs on host 1 beside each of Ottla's loads, for example to take a profile")
 
@@ -101,7 +87,7 @@ func main() {
 	defer stop()
 	beside.MainWithVariants(o.variants, func(dir string, k *beside.Kind, out *beside.Figures) error {
 		s := &system{options: o, kind: k, dir: dir, out: out}
-		defer s.stopUnused(nil)
+		defer s.stop()
 		return s.measure(ctx)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,78 +17,20 @@ import (
 
 // The names of the figures.
 const (
-	plainTCPRate     = "plain TCP"
 	throughputRate   = "one partition, RF 3, acks=all"
 	catchUpRate      = "catch-up of an empty replica"
 	producerRate     = "producer in another zone, RF 1"
 	consumerRate     = "consumer in another zone"
-	journalBaseline  = "300 partitions, no fsync: median"
-	journalFlushed   = "300 partitions, 3 ms fsyncs: median"
-	loopbackCPU      = "loopback, 2,000/s: CPU time per record"
-	loopbackP99      = "loopback, 2,000/s: p99"
-	loopbackBulkCPU  = "loopback, 1 MB batches: CPU time per GB"
-	stalledMemory    = "stalled follower: more memory of its leader"
 	replicatedName   = "acks=all, %d/s: %s"
 	unreplicatedName = "unreplicated from another zone, %d/s: %s"
 )
 
-const (
-	slowFsync      = 3 * time.Millisecond
-	stallRoundTrip = 20 * time.Millisecond
-	smallRoundTrip = 10 * time.Millisecond
-)
+const smallRoundTrip = 10 * time.Millisecond
 
 var latencyRates = []int{200, 1000}
 
 // spread lets each broker lead a third of a topic's partitions.
 var spread = [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
-
-// plainTCP measures one connection, with the kernel's buffers and with the largest send buffer.
-func (s *system) plainTCP(ctx context.Context, c *cluster) error {
-	for _, v := range []struct {
-		name       string
-		sendBuffer int
-	}{{plainTCPRate, 0}, {plainTCPRate + ", largest send buffer", 32 << 20}} {
-		rate, err := c.transfer(ctx, v.sendBuffer, limit{s.window, 4 * s.megabytes})
-		if err != nil {
-			return err
-		}
-		s.add(at(c.roundTrip, v.name), "MB/s", rate)
-	}
-	return nil
-}
-
-func (c *cluster) transfer(ctx context.Context, sendBuffer int, l limit) (float64, error) {
-	listener, err := c.leaderHost().Listen()
-	if err != nil {
-		return 0, err
-	}
-	defer listener.Close()
-	sender, err := c.clientHost().Dial(ctx, "tcp", listener.Addr().String())
-	if err != nil {
-		return 0, err
-	}
-	defer sender.Close()
-	if sendBuffer > 0 {
-		_ = sender.(*net.TCPConn).SetWriteBuffer(sendBuffer)
-	}
-	receiver, err := listener.Accept()
-	if err != nil {
-		return 0, err
-	}
-	defer receiver.Close()
-	go func() {
-		for chunk, err := make([]byte, 1<<20), error(nil); err == nil; {
-			_, err = sender.Write(chunk)
-		}
-	}()
-	m := newMeter(l, c.roundTrip)
-	for buffer := make([]byte, 1<<20); ; {
-		if n, err := receiver.Read(buffer); err != nil || !m.add(n) {
-			return m.rate, err
-		}
-	}
-}
 
 // latency compares two writes that each cross the link once and return: one with acks=all from the
 // leader's zone, and one to a single replica from another zone.
@@ -189,50 +130,6 @@ func (s *system) remoteClients(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-// journal compares writes to 300 partitions without and with flush.messages=1, on a slow disk.
-func (s *system) journal(ctx context.Context, c *cluster) error {
-	const partitions, rate = 300, 1000
-	err := errors.Join(
-		c.create(ctx, "plain", partitions, nil, spread...),
-		c.create(ctx, "flushed", partitions, map[string]string{"flush.messages": "1"}, spread...),
-	)
-	if err != nil {
-		return err
-	}
-	c.disk.SetFsync(slowFsync)
-	defer c.disk.SetFsync(0)
-	plain, plainErr := c.paced(ctx, c.clientHost(), "plain", rate, s.window)
-	flushed, flushedErr := c.paced(ctx, c.clientHost(), "flushed", rate, s.window)
-	if err := errors.Join(plainErr, flushedErr); err != nil {
-		return err
-	}
-	s.add(at(c.roundTrip, journalBaseline), "ms", plain.quantile(0.5))
-	s.add(at(c.roundTrip, journalFlushed), "ms", flushed.quantile(0.5))
-	s.add(at(c.roundTrip, "300 partitions, 3 ms fsyncs: p99"), "ms", flushed.quantile(0.99))
-	return nil
-}
-
-// loopback measures what replication costs where there is no delay to hide.
-func (s *system) loopback(ctx context.Context, c *cluster) error {
-	const rate = 2000
-	window := s.window / 2 // short turns share the machine's changes of speed more evenly
-	if err := c.create(ctx, "spread", 6, nil, spread...); err != nil {
-		return err
-	}
-	var times latencies
-	cpu, err := c.cpuOf(func() (err error) {
-		times, err = c.paced(ctx, c.leaderHost(), "spread", rate, window)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	s.add(loopbackCPU, "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+window).Seconds()))
-	s.add("loopback, 2,000/s: median", "ms", times.quantile(0.5))
-	s.add(loopbackP99, "ms", times.quantile(0.99))
-	return nil
-}
-
 // smallWrites measures what replication costs if many writes arrive in each round trip, and none waits for it.
 func (s *system) smallWrites(ctx context.Context, c *cluster) error {
 	const rate = 10_000
@@ -248,18 +145,6 @@ func (s *system) smallWrites(ctx context.Context, c *cluster) error {
 		s.add(at(c.roundTrip, "acks=1, 10,000/s: CPU time per record"), "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+s.window).Seconds()))
 	}
 	return err
-}
-
-func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {
-	return c.withScratchTopic(ctx, allBrokers, func(topic string) error {
-		beside.NewWarmMemory(len(allBrokers) * s.megabytes).Close()
-		defer c.startDuring()()
-		cpu, err := c.cpuOf(func() error { return c.fill(ctx, topic, 0, -1, s.megabytes) })
-		if err == nil {
-			s.add(loopbackBulkCPU, "s/GB", cpu.Seconds()*1000/float64(s.megabytes))
-		}
-		return err
-	})
 }
 
 // cpuOf returns the CPU time that the nodes use while f runs.

@@ -19,14 +19,13 @@ type system struct {
 	dir  string
 	out  *beside.Figures
 
-	clusters map[layout]*cluster // started on first use
+	cluster *cluster // started on first use
 }
 
 // step is one kind of measurement.
 type step struct {
-	name   string
-	layout layout
-	run    func(*system, context.Context, *cluster) error
+	name string
+	run  func(*system, context.Context, *cluster) error
 }
 
 // job is one run of a step.
@@ -35,65 +34,36 @@ type job struct {
 	roundTrip time.Duration
 }
 
-// The least numbers of rounds on loopback, where the differences are close to the noise.
-const loopbackRounds, loopbackBulkRounds = 15, 5
-
-// jobs lists the selected measurements. The steps that leave many partitions or a sick node behind
-// come last.
+// jobs lists the selected measurements.
 func (o *options) jobs() (list []job) {
-	add := func(roundTrips []time.Duration, rounds int, steps ...step) {
+	add := func(roundTrips []time.Duration, steps ...step) {
 		steps = slices.DeleteFunc(steps, func(s step) bool { return !slices.Contains(o.steps, s.name) })
 		for _, roundTrip := range roundTrips {
-			for _, s := range slices.Repeat(steps, rounds) {
+			for _, s := range slices.Repeat(steps, o.rounds) {
 				list = append(list, job{s, roundTrip})
 			}
 		}
 	}
-	add(o.roundTrips, o.rounds,
-		step{"tcp", inZones, (*system).plainTCP}, step{"latency", inZones, (*system).latency},
-		step{"throughput", inZones, (*system).throughput}, step{"catch-up", inZones, (*system).catchUp},
-		step{"clients", inZones, (*system).remoteClients})
-	add([]time.Duration{0}, max(o.rounds, loopbackRounds), step{"loopback", onLoopback, (*system).loopback})
-	add([]time.Duration{0}, max(o.rounds, loopbackBulkRounds), step{"loopback", onLoopback, (*system).loopbackBulk})
-	add([]time.Duration{smallRoundTrip}, o.rounds, step{"small", inZones, (*system).smallWrites})
-	add([]time.Duration{stallRoundTrip}, o.rounds, step{"stall", inZones, (*system).stall})
-	add(o.roundTrips, o.rounds, step{"journal", withJournal, (*system).journal})
-	add([]time.Duration{soakRoundTrip}, 1, step{"soak", inZones, (*system).runSoak})
+	add(o.roundTrips,
+		step{"latency", (*system).latency}, step{"throughput", (*system).throughput},
+		step{"catch-up", (*system).catchUp}, step{"clients", (*system).remoteClients})
+	add([]time.Duration{smallRoundTrip}, step{"small", (*system).smallWrites})
 	return list
 }
 
 func (s *system) isKafka() bool { return s.kind.Name == "Kafka" || s.kind.Name == tuned }
 
-// runs reports whether a step applies to this system.
-func (s *system) runs(step string) bool {
-	switch step {
-	case "clients":
-		return true
-	case "tcp", "soak":
-		return s.kind.Name == "Ottla"
-	case "loopback":
-		return s.kind.Name != pinned && !s.isKafka()
-	}
-	return s.kind.Name != pinned
-}
-
 // measure runs the jobs, in turns with the other systems. A step that fails does not end the run.
 func (s *system) measure(ctx context.Context) (failures error) {
-	s.clusters = map[layout]*cluster{}
-	jobs := s.jobs()
-	for i, j := range jobs {
-		s.stopUnused(jobs[i:])
-		// Kafka needs much CPU time for idle partitions, so each system runs all of journal in one turn.
-		if i == 0 || j.name != "journal" || jobs[i-1].name != j.name {
-			s.out.Turn()
-		}
+	for _, j := range s.jobs() {
+		s.out.Turn()
 		if ctx.Err() != nil {
 			return errors.Join(failures, ctx.Err())
 		}
-		if !s.runs(j.name) {
+		if s.kind.Name == pinned && j.name != "clients" {
 			continue
 		}
-		c, err := s.cluster(ctx, s.layoutOf(j))
+		c, err := s.started(ctx)
 		if err != nil {
 			return errors.Join(failures, err)
 		}
@@ -109,33 +79,21 @@ func (s *system) measure(ctx context.Context) (failures error) {
 	return failures
 }
 
-func (s *system) layoutOf(j job) layout {
-	if j.layout == withJournal && s.isKafka() {
-		return inZones // Kafka has no journal
+func (s *system) started(ctx context.Context) (*cluster, error) {
+	if s.cluster != nil {
+		return s.cluster, nil
 	}
-	return j.layout
-}
-
-// stopUnused stops the clusters that none of the remaining jobs needs.
-func (s *system) stopUnused(remaining []job) {
-	for l, c := range s.clusters {
-		if !slices.ContainsFunc(remaining, func(j job) bool { return s.runs(j.name) && s.layoutOf(j) == l }) {
-			c.stop()
-			delete(s.clusters, l)
-		}
-	}
-}
-
-func (s *system) cluster(ctx context.Context, l layout) (*cluster, error) {
-	if c := s.clusters[l]; c != nil {
-		return c, nil
-	}
-	c := &cluster{}
-	s.clusters[l] = c
-	if err := c.start(ctx, s, l); err != nil {
+	s.cluster = &cluster{}
+	if err := s.cluster.start(ctx, s); err != nil {
 		return nil, fmt.Errorf("start the cluster: %w", err)
 	}
-	return c, s.warm(ctx, c)
+	return s.cluster, s.warm(ctx, s.cluster)
+}
+
+func (s *system) stop() {
+	if s.cluster != nil {
+		s.cluster.stop()
+	}
 }
 
 // warm runs each kind of load, for as long as a JVM needs to compile its code.

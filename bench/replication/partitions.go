@@ -9,30 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/bench/keyed"
 )
-
-// partitions runs keyed traffic on 30 partitions, first alone and then beside idle partitions.
-func (c *cluster) partitions(ctx context.Context, s size, out *beside.Figures) error {
-	rates := []int{keyedRate, 100}
-	for _, rate := range rates {
-		if _, err := c.baseline(ctx, s, rate, out); err != nil {
-			return err
-		}
-	}
-	if err := c.createIdle(ctx, "idle", s.idle); err != nil {
-		return err
-	}
-	for _, rate := range rates {
-		r, err := c.reportLoad(ctx, fmt.Sprintf("30 beside %d idle", s.idle), load{"keyed", rate, s.seconds, 1}, out)
-		if err != nil {
-			return err
-		}
-		name, alone := fmt.Sprintf("with / without idle partitions, %d/s: ", rate), c.baselines[rate]
-		out.Add(name+"p99", "x", ratio(r.p99, alone.p99))
-		out.Add(name+"CPU per record", "x", ratio(r.cpuPerRecord, alone.cpuPerRecord))
-	}
-	return nil
-}
 
 const perIdleTopic = 2500
 
@@ -44,25 +22,6 @@ func (c *cluster) createIdle(ctx context.Context, prefix string, partitions int,
 		}
 	}
 	return beside.AwaitQuiet(c.Nodes())
-}
-
-// wide runs the keyed traffic on 3,000 partitions.
-func (c *cluster) wide(ctx context.Context, s size, out *beside.Figures) error {
-	narrow, err := c.baseline(ctx, s, s.rate, out)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(c.create(ctx, "wide", 3000), beside.AwaitQuiet(c.Nodes())); err != nil {
-		return err
-	}
-	if _, err := c.run(ctx, load{"wide", keyedRate, s.warmup, 1}); err != nil {
-		return err
-	}
-	r, err := c.reportLoad(ctx, "3000 partitions", load{"wide", s.rate, s.seconds, 1}, out)
-	if err == nil {
-		out.Add("3000 / 30 partitions: p99", "x", ratio(r.p99, narrow.p99))
-	}
-	return err
 }
 
 // replicas gives broker 1 many idle replicas, of which it leads half, and measures its process.
@@ -77,7 +36,7 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 	after, err2 := b.CPU()
 	megabytes, err3 := b.ResidentMB()
 	name := fmt.Sprintf("broker with %d idle replicas: ", s.replicas)
-	out.Add(name+"share of a core", "%", 100*ratio(after-before, span))
+	out.Add(name+"share of a core", "%", 100*(after-before).Seconds()/span.Seconds())
 	out.Add(name+"RSS per replica", "KB", 1024*megabytes/float64(s.replicas))
 	return errors.Join(err1, err2, err3)
 }
@@ -101,7 +60,7 @@ func (c *cluster) written(ctx context.Context, s size, out *beside.Figures) erro
 		return err
 	}
 	defer producer.Close()
-	records, v := make([]*kgo.Record, s.idle), value()[:keyedRecordSize]
+	records, v := make([]*kgo.Record, s.idle), beside.RecordValue(keyed.RecordBytes)
 	for range 10 {
 		for i := range records {
 			records[i] = &kgo.Record{Topic: fmt.Sprint("written", s.idle-i+i%perIdleTopic), Partition: int32(i % perIdleTopic), Value: v}

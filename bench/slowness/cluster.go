@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -75,7 +74,7 @@ func (c *cluster) startNetwork() (err error) {
 	hosts := 1
 	if c.bottleneck == stall {
 		hosts++
-	} else if c.replicas > 1 {
+	} else {
 		hosts += len(c.loads)
 	}
 	c.network, err = zones.New(hosts)
@@ -88,7 +87,6 @@ func (c *cluster) startNetwork() (err error) {
 	case stall:
 		leader := c.network.Hosts[0]
 		c.relay, err = startRelay(leader, brokerAddr(leader, 1))
-	case slowDisk, quota:
 	}
 	return err
 }
@@ -126,8 +124,6 @@ func (c *cluster) member(id int32, host *zones.Host) beside.Member {
 		if c.relay != nil {
 			advertised = prefix + c.relay.Addr().String()
 		}
-	} else if c.bottleneck == slowDisk {
-		m.Around = (&zones.Disk{WriteRate: c.rate}).Do
 	}
 	m.Settings = []string{
 		"listeners=" + listeners, "advertised.listeners=" + advertised, "inter.broker.listener.name=BROKERS",
@@ -153,24 +149,9 @@ func (c *cluster) stop() {
 	_ = os.RemoveAll(c.Dir) // the caller removes what is left
 }
 
-// prepare creates a load's topic, and the quota of its client id.
+// prepare creates a load's topic.
 func (c *cluster) prepare(l *load) error {
 	replicas := []int32{1, l.slowest.ID, int32(len(c.Brokers))}[:c.replicas]
-	if c.bottleneck == quota {
-		err := retry(func(ctx context.Context) error {
-			results, err := kadm.NewClient(c.client).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
-				Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &l.topic}},
-				Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(c.rate)}},
-			}})
-			if err != nil {
-				return err
-			}
-			return results[0].Err
-		})
-		if err != nil {
-			return err
-		}
-	}
 	t := beside.Topic{Name: l.topic, Partitions: 1, On: [][]int32{replicas}, Settings: map[string]string{"min.insync.replicas": fmt.Sprint(c.minISR)}}
 	return retry(func(ctx context.Context) error {
 		if err := t.Create(ctx, c.client.SeedBrokers()[0]); !errors.Is(err, kerr.TopicAlreadyExists) {

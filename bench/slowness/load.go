@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,9 +22,8 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// load is some producers of one library that write to one partition.
+// load is some producers that write to one partition.
 type load struct {
-	client    string
 	producers int
 	topic     string
 	slowest   *beside.Node // the replica at which the rate is measured
@@ -38,7 +39,7 @@ type load struct {
 }
 
 func (l *load) report(s scenario, out *beside.Figures) {
-	name := fmt.Sprintf("%s, %d %s: ", s.name, l.producers, l.client)
+	name := fmt.Sprintf("%s, %d producers: ", s.name, l.producers)
 	if s.offeredFor == 0 {
 		out.Add(name+"rate", "% of the bottleneck", 100*l.bytesPerSecond/float64(s.rate))
 	}
@@ -56,12 +57,29 @@ func (l *load) report(s scenario, out *beside.Figures) {
 	out.Add(name+"missing", "records", float64(max(l.acknowledged-l.stored, 0)))
 }
 
+// producersScript writes records with the keys PRODUCER/NUMBER. Its arguments are the server, the topic, the number of
+// producers, the size of a value, and for each producer the records per second and their total. With a total
+// of 0, a producer first fills its buffer, and has no end.
+//
+// It prints a line when it is ready, and starts when it reads one. At the end of its input, it prints
+// how many records were acknowledged and how many have failed.
+//
+//go:embed testdata/producers.py
+var producersScript string
+
+func (l *load) command(c *cluster) *exec.Cmd {
+	rate := float64(c.offeredRate) / float64(c.valueBytes*l.producers)
+	total := int(rate * c.offeredFor.Seconds())
+	line := slices.Concat(c.network.Hosts[0].Prefix(), []string{
+		"python3", "-c", producersScript,
+		c.Brokers[0].Addr, l.topic, fmt.Sprint(l.producers), fmt.Sprint(c.valueBytes), fmt.Sprint(rate), fmt.Sprint(total),
+	})
+	return exec.Command(line[0], line[1:]...)
+}
+
 // start returns once the producers are ready.
 func (l *load) start(c *cluster) error {
-	cmd, err := l.command(c)
-	if err != nil {
-		return err
-	}
+	cmd := l.command(c)
 	log, err := os.Create(c.logFile(l.topic))
 	if err != nil {
 		return err

@@ -1,35 +1,20 @@
-// Command slowness runs the producers of five client libraries against slow and stalled followers and a
-// quota, beside Apache Kafka, and counts what goes wrong besides the speed.
+// Command slowness runs librdkafka's producers against a slow or stalled follower, beside Apache Kafka, and
+// counts what goes wrong besides the speed. It runs on the simulated network of package zones, and has the same
+// needs. The producers need Python's confluent-kafka.
 //
-// It runs on the simulated network of package zones, and has the same needs. Its clients need Java,
-// Python and Node:
+// Each bottleneck gets a cluster, and all clusters of both systems run at once, so on two cores name one
+// bottleneck at a time. Kafka's leader has Ottla followers, which replicate by Fetch, because a JVM for each
+// would exhaust a small machine. The producers have their defaults: acks=all, and no idempotence.
 //
-//	pip install confluent-kafka==2.16.2
-//	npm install --prefix /tmp/kafkajs kafkajs@2.2.4
-//	NODE_PATH=/tmp/kafkajs/node_modules go run ./bench/slowness
+// Each of -bottlenecks is listed with its replicas and min ISR, its bottleneck, and its load:
 //
-// Each bottleneck gets a cluster, and all clusters of both systems run at once. On two cores, name one
-// bottleneck at a time, give stall at most three clients, and set
-// JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1. Kafka's leader has Ottla followers, which replicate by
-// Fetch, because a JVM for each would exhaust a small machine. The clients are Java, librdkafka,
-// sarama, kafka-go and KafkaJS, with their defaults and acks=all. Only Java is idempotent. Each library
-// writes to a partition of its own, which gets the bottleneck's whole rate.
-//
-// Each of -bottlenecks is listed with its replicas and min ISR, its bottleneck, and the load of each
-// library:
-//
-//   - follower (3, 2): 1 MB/s to one follower. 4 producers offer 2 MB/s in all for 110 s, in records of
-//     10 kB.
-//   - bystander (3, 2): The same bottleneck. 50 producers offer 1.25 MB/s in all for 100 s, in records
+//   - bystander (3, 2): 1 MB/s to one follower. 50 producers offer 1.25 MB/s in all for 100 s, in records
 //     of 10 kB. A franz-go producer times one small write after another.
+//   - follower (3, 2): The same bottleneck. 4 producers offer 2 MB/s in all for 110 s, in records of 10 kB.
 //   - stall (3, 2): The link to one follower stalls for 28 s, and its heartbeats go on. 80 producers
 //     each write one record of 20 kB a second, for 35 s.
-//   - overload (2, 2): 2 MB/s to the follower. 50 producers offer 5 MB/s in all for up to 200 s, in
-//     records of 100 kB.
 //   - link (2, 1): 2 MB/s to the follower. 1 or 50 producers fill their buffers with records of 4 kB,
 //     and then offer twice the bottleneck's rate.
-//   - disk (2, 1): The follower's disk takes 5 MB/s. The load is that of link.
-//   - quota (1, 1): A producer quota of 100 kB/s. The load is that of link.
 //
 // A record that has no result at the end of -duration counts as neither acknowledged nor failed. Its
 // retries are still in the client too, so a run that ends under load undercounts the duplicates. The
@@ -55,8 +40,7 @@ import (
 )
 
 var (
-	bottlenecks = flag.String("bottlenecks", "follower", "of "+scenarioNames()+"; each gets a cluster, and all run at once")
-	clients     = flag.String("clients", strings.Join(libraries, ","), "the client libraries")
+	bottlenecks = flag.String("bottlenecks", "bystander", "of "+scenarioNames()+"; each gets a cluster, and all run at once")
 	producers   = flag.String("producers", "", "the numbers of producers on a partition (default: those of each bottleneck)")
 	valueBytes  = flag.Int("value-bytes", 0, "the size of a record's value (default: that of each bottleneck)")
 	duration    = flag.Duration("duration", 2*time.Minute, "how long the producers run")
@@ -135,13 +119,8 @@ func (c *cluster) plan(name string) error {
 			c.producers = append(c.producers, count)
 		}
 	}
-	for client := range strings.SplitSeq(*clients, ",") {
-		if !slices.Contains(libraries, client) {
-			return fmt.Errorf("-clients has %q; use %s", client, strings.Join(libraries, ", "))
-		}
-		for _, count := range c.producers {
-			c.loads = append(c.loads, &load{client: client, producers: count, topic: fmt.Sprint(client, "-", count)})
-		}
+	for _, count := range c.producers {
+		c.loads = append(c.loads, &load{producers: count, topic: fmt.Sprint("producers-", count)})
 	}
 	return os.MkdirAll(c.Dir, 0o755)
 }

@@ -7,9 +7,7 @@ type bottleneck int
 
 const (
 	slowLink bottleneck = iota // to a follower
-	slowDisk                   // of a follower
-	quota
-	stall // of the link to a follower, whose heartbeats go on
+	stall                      // of the link to a follower, whose heartbeats go on
 )
 
 // The stall is shorter than replica.lag.time.max.ms, and than most clients' timeouts.
@@ -37,16 +35,10 @@ type scenario struct {
 var scenarios = []scenario{
 	{name: "link", bottleneck: slowLink, rate: 2_000_000, replicas: 2, minISR: 1,
 		producers: []int{1, 50}, valueBytes: 4000, offeredRate: 4_000_000},
-	{name: "disk", bottleneck: slowDisk, rate: 5_000_000, replicas: 2, minISR: 1,
-		producers: []int{1, 50}, valueBytes: 4000, offeredRate: 10_000_000},
-	{name: "quota", bottleneck: quota, rate: 100_000, replicas: 1, minISR: 1,
-		producers: []int{1, 50}, valueBytes: 4000, offeredRate: 200_000},
 	{name: "follower", bottleneck: slowLink, rate: 1_000_000, replicas: 3, minISR: 2,
 		producers: []int{4}, valueBytes: 10_000, offeredRate: 2_000_000, offeredFor: 110 * time.Second},
 	{name: "bystander", bottleneck: slowLink, rate: 1_000_000, replicas: 3, minISR: 2,
 		producers: []int{50}, valueBytes: 10_000, offeredRate: 1_250_000, offeredFor: 100 * time.Second, hasBystander: true},
 	{name: "stall", bottleneck: stall, replicas: 3, minISR: 2,
 		producers: []int{80}, valueBytes: 20_000, offeredRate: 1_600_000, offeredFor: 35 * time.Second},
-	{name: "overload", bottleneck: slowLink, rate: 2_000_000, replicas: 2, minISR: 2,
-		producers: []int{50}, valueBytes: 100_000, offeredRate: 5_000_000, offeredFor: 200 * time.Second},
 }

@@ -11,8 +11,6 @@ import (
 //
 // The zero Disk passes the calls on to the file system.
 type Disk struct {
-	// WriteRate, if it is set before Do, limits the writes to log segments to so many bytes per second.
-	WriteRate int64
 	// FsyncRate, if it is set before Do, limits how many fsyncs each call of Do may begin in a second.
 	FsyncRate int64
 	// Flushes, if it is set before Do, passes each fsync on to the file system after its delay.

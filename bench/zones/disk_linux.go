@@ -3,8 +3,6 @@ package zones
 import (
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"runtime"
 	"slices"
 	"time"
@@ -30,9 +28,6 @@ func (d *Disk) Do(f func() error) error {
 func (d *Disk) intercept() (int, error) {
 	const equals = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 	calls := []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC}
-	if d.WriteRate > 0 {
-		calls = append(calls, unix.SYS_WRITE, unix.SYS_PWRITE64)
-	}
 	filter := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}} // the number of the system call
 	for i, call := range calls {
 		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jt: uint8(len(calls) - i)})
@@ -53,12 +48,8 @@ func (d *Disk) intercept() (int, error) {
 // notification is struct seccomp_notif, and response is struct seccomp_notif_resp.
 type (
 	notification struct {
-		id     uint64
-		thread uint32
-		_      uint32
-		call   uint32
-		_      [12]byte
-		args   [6]uint64
+		id uint64
+		_  [72]byte // the thread, the call and its arguments
 	}
 	response struct {
 		id    uint64
@@ -77,7 +68,7 @@ func (d *Disk) serve(listener int) {
 		due time.Time
 	}
 	var waiting []call // sorted by due
-	var busyUntil, nextFsync time.Time
+	var nextFsync time.Time
 	for {
 		var timeout *unix.Timespec
 		if len(waiting) > 0 {
@@ -90,14 +81,8 @@ func (d *Disk) serve(listener int) {
 		// Both ioctls fail if the calling process has been killed meanwhile.
 		if n := new(notification); fds[0].Revents != 0 && ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(n)) {
 			duration := time.Duration(d.fsync.Load())
-			c := call{response: response{id: n.id}}
-			isWrite := n.call == unix.SYS_WRITE || n.call == unix.SYS_PWRITE64
-			if isWrite {
-				c.due = d.endOfWrite(n, &busyUntil)
-			} else {
-				c.due = d.beginFsync(&nextFsync).Add(duration)
-			}
-			if duration == 0 || isWrite || d.Flushes {
+			c := call{response{id: n.id}, d.beginFsync(&nextFsync).Add(duration)}
+			if duration == 0 || d.Flushes {
 				c.flags = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 			}
 			i, _ := slices.BinarySearchFunc(waiting, c.due, func(w call, due time.Time) int { return w.due.Compare(due) })
@@ -122,21 +107,6 @@ func (d *Disk) beginFsync(next *time.Time) time.Time {
 	*next = turn.Add(time.Second / time.Duration(d.FsyncRate))
 	return turn
 }
-
-// endOfWrite returns when a write may proceed. Writes to segments take turns.
-func (d *Disk) endOfWrite(n *notification, busyUntil *time.Time) time.Time {
-	now := time.Now()
-	if path, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", n.thread, n.args[0])); !segmentName.MatchString(path) {
-		return now
-	}
-	if busyUntil.Before(now) {
-		*busyUntil = now
-	}
-	*busyUntil = busyUntil.Add(time.Duration(n.args[2]) * time.Second / time.Duration(d.WriteRate))
-	return *busyUntil
-}
-
-var segmentName = regexp.MustCompile(`/\d{20}\.log$`)
 
 func ioctl(fd int, request uintptr, argument unsafe.Pointer) (ok bool) {
 	for {

@@ -9,9 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"regexp"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
@@ -221,25 +219,6 @@ func (h *Host) Listen() (l net.Listener, err error) {
 		return err
 	})
 	return l, err
-}
-
-// socketMemory matches the bytes in a socket's receive and send queues, in the output of ss.
-var socketMemory = regexp.MustCompile(`skmem:\(r(\d+),.*?,w(\d+),`)
-
-// SocketBytes returns the kernel memory that the host's connections to other hosts hold.
-func (h *Host) SocketBytes() (sum int, err error) {
-	var out []byte
-	err = h.Do(func() (err error) {
-		out, err = exec.Command("ss", "--tcp", "--numeric", "--memory", "not", "dst", h.IP).Output()
-		return err
-	})
-	for _, match := range socketMemory.FindAllStringSubmatch(string(out), -1) {
-		for _, digits := range match[1:] {
-			bytes, _ := strconv.Atoi(digits)
-			sum += bytes
-		}
-	}
-	return sum, err
 }
 
 // run runs commands on the host, up to the first that fails.

@@ -22,7 +22,7 @@ public class Steps {
         SETTINGS.put("bootstrap.servers", args[0]);
         topic = args[1];
         for (String setting : List.of(args).subList(2, args.length)) {
-            SETTINGS.put(setting.split("=")[0], setting.split("=")[1]);
+            SETTINGS.put(setting.split("=")[0], setting.split("=", 2)[1]);
         }
         for (Scanner steps = new Scanner(System.in); steps.hasNextLine(); ) {
             try {

@@ -1,4 +1,4 @@
-"""Producers of librdkafka with its defaults; see clients.go."""
+"""Producers of librdkafka with its defaults; see load.go."""
 
 import select
 import sys

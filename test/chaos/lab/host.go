@@ -51,16 +51,3 @@ func (h *Host) Cut(to *Host) error {
 func (h *Host) Mend(to *Host) error {
 	return run(fmt.Sprintf("ip %s neigh del %s dev %s", h.options, to.IP, h.device))
 }
-
-// Limit caps the rate at which the host sends to some others, all together.
-func (h *Host) Limit(megabits float64, to ...*Host) error {
-	tc := fmt.Sprintf("tc %s %%s add dev %s ", h.options, h.device)
-	lines := []string{
-		fmt.Sprintf(tc+"root handle 1: htb", "qdisc"),
-		fmt.Sprintf(tc+"parent 1: classid 1:1 htb rate %gmbit", "class", megabits),
-	}
-	for _, other := range to {
-		lines = append(lines, fmt.Sprintf(tc+"parent 1: protocol ip u32 match ip dst %s flowid 1:1", "filter", other.IP))
-	}
-	return run(lines...)
-}
