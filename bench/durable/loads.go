@@ -54,7 +54,7 @@ func (c *cluster) measureLoads(ctx context.Context) error {
 }
 
 func (c *cluster) measureSmallRecords(ctx context.Context) error {
-	l := keyed.Load{Topic: c.topic, Rate: keyed.Light, Consumers: 1, LeadIn: 3 * *leadIn, Window: 2 * *window, Login: c.login}
+	l := keyed.Load{Topic: c.topic, Rate: keyed.Light, Consumers: 1, LeadIn: *leadIn, Window: 2 * *window, Login: c.login}
 	cost, err := l.Run(ctx, &c.Cluster)
 	if err != nil {
 		return fmt.Errorf("small records: %w", err)

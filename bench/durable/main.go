@@ -19,8 +19,7 @@
 //
 // # The step loads
 //
-// Each round has two loads on 30 partitions. The small records are those of package keyed, for twice -window
-// after three times -lead-in, in which their clients log in.
+// Each round has two loads on 30 partitions. The small records are those of package keyed, for twice -window.
 // The large writes are franz-go's of the step rates. CPU time is that of the three nodes.
 //
 // # The step rates

@@ -37,7 +37,7 @@ var ErrOverloaded = errors.New("the cluster does not keep up")
 type Load struct {
 	Topic           string
 	Rate, Consumers int
-	// The clients connect during LeadIn, which does not count.
+	// The consumers connect during LeadIn, which does not count.
 	LeadIn, Window time.Duration
 	Login          []kgo.Opt
 }
@@ -56,30 +56,33 @@ func (r Cost) Report(name string, out *beside.Figures) {
 }
 
 // Run applies the load.
-func (l Load) Run(ctx context.Context, c *beside.Cluster) (Cost, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, l.LeadIn+l.Window+overloadLag, ErrOverloaded)
-	defer cancel()
-	group, running := errgroup.WithContext(ctx)
-	s := schedule{l, c, time.Now()}
-	group.Go(func() error { return s.produce(running) })
-	latencies := make([][]time.Duration, l.Consumers)
-	for i := range latencies {
-		group.Go(func() (err error) {
-			latencies[i], err = s.consume(running)
-			return err
-		})
+func (l Load) Run(ctx context.Context, c *beside.Cluster) (_ Cost, err error) {
+	s := schedule{Load: l, cluster: c}
+	producers := make([]*kgo.Client, producerCount)
+	for i := range producers {
+		producers[i], err = s.client(kgo.DefaultProduceTopic(l.Topic), kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		if err != nil {
+			return Cost{}, err
+		}
+		defer producers[i].Close()
+		if err := connect(ctx, producers[i]); err != nil {
+			return Cost{}, err
+		}
 	}
-	time.Sleep(time.Until(s.begin.Add(l.LeadIn)))
-	before, beforeErr := beside.TotalCPU(c.Nodes())
-	err := group.Wait()
-	after, afterErr := beside.TotalCPU(c.Nodes())
-	if err := errors.Join(context.Cause(ctx), err, beforeErr, afterErr); err != nil {
-		return Cost{}, err
-	}
-	all := slices.Concat(latencies...)
-	slices.Sort(all)
-	return Cost{all[len(all)/2], all[len(all)*99/100], (after - before) / time.Duration(l.recordsIn(l.Window))}, nil
+	s.begin = time.Now()
+	return s.run(ctx, producers)
 }
+
+// connect writes to all brokers, so that no handshake or login delays a record that counts.
+func connect(ctx context.Context, producer *kgo.Client) error {
+	records := make([]*kgo.Record, 30)
+	for i := range records {
+		records[i] = &kgo.Record{Key: key(i)}
+	}
+	return producer.ProduceSync(ctx, records...).FirstErr()
+}
+
+func key(number int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(number)) }
 
 func (l Load) recordsIn(d time.Duration) int { return int(d * time.Duration(l.Rate) / time.Second) }
 
@@ -98,17 +101,33 @@ func (s schedule) client(options ...kgo.Opt) (*kgo.Client, error) {
 	return s.cluster.Client(append(options, s.Login...)...)
 }
 
-func (s schedule) produce(ctx context.Context) (err error) {
+func (s schedule) run(ctx context.Context, producers []*kgo.Client) (Cost, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, s.LeadIn+s.Window+overloadLag, ErrOverloaded)
+	defer cancel()
+	group, running := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.produce(running, producers) })
+	latencies := make([][]time.Duration, s.Consumers)
+	for i := range latencies {
+		group.Go(func() (err error) {
+			latencies[i], err = s.consume(running)
+			return err
+		})
+	}
+	time.Sleep(time.Until(s.begin.Add(s.LeadIn)))
+	before, beforeErr := beside.TotalCPU(s.cluster.Nodes())
+	err := group.Wait()
+	after, afterErr := beside.TotalCPU(s.cluster.Nodes())
+	if err := errors.Join(context.Cause(ctx), err, beforeErr, afterErr); err != nil {
+		return Cost{}, err
+	}
+	all := slices.Concat(latencies...)
+	slices.Sort(all)
+	return Cost{all[len(all)/2], all[len(all)*99/100], (after - before) / time.Duration(s.recordsIn(s.Window))}, nil
+}
+
+func (s schedule) produce(ctx context.Context, producers []*kgo.Client) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	producers := make([]*kgo.Client, producerCount)
-	for i := range producers {
-		producers[i], err = s.client(kgo.DefaultProduceTopic(s.Topic), kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
-		if err != nil {
-			return err
-		}
-		defer producers[i].Close()
-	}
 	value, done := beside.RecordValue(RecordBytes), func(_ *kgo.Record, err error) {
 		if err != nil {
 			cancel(err)
@@ -116,7 +135,7 @@ func (s schedule) produce(ctx context.Context) (err error) {
 	}
 	for i := 0; i < s.recordsIn(s.LeadIn)+s.recordsIn(s.Window) && ctx.Err() == nil; i++ {
 		time.Sleep(time.Until(s.due(i))) // the rate
-		producers[i%producerCount].Produce(ctx, &kgo.Record{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Value: value}, done)
+		producers[i%producerCount].Produce(ctx, &kgo.Record{Key: key(i), Value: value}, done)
 	}
 	for _, p := range producers {
 		_ = p.Flush(ctx) // it fails only with ctx
