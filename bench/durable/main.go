@@ -57,12 +57,12 @@ import (
 
 var (
 	stepNames   = flag.String("steps", "loads,rates,kills", "what is measured")
-	sizes       = flag.String("partitions", "1,100,1000,3000", "the topics' sizes in the step rates")
+	sizes       = flag.String("partitions", "1,100,3000", "the topics' sizes in the step rates")
 	clientNames = flag.String("clients", "franz-go,java,librdkafka", "the producers")
 	rounds      = flag.Int("rounds", 3, "rounds of the steps loads and kills")
 	leadIn      = flag.Duration("lead-in", 2*time.Second, "how long a producer runs before the window")
 	window      = flag.Duration("window", 4*time.Second, "how long a rate is measured; three copies of its records must fit into memory")
-	warmUp      = flag.Duration("warm-up", 140*time.Second, "how long each Kafka warms up")
+	warmUp      = flag.Duration("warm-up", 2*time.Minute, "how long each Kafka warms up")
 	fsyncTime   = flag.Duration("fsync", 2*time.Millisecond, "how long an fsync takes")
 	iops        = flag.Int64("iops", 3000, "how many fsyncs a node may begin in a second")
 	profileDir  = flag.String("profile", "", "keep a CPU profile of Ottla's node 1 for each rate in this `directory`")
