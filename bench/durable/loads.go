@@ -14,7 +14,8 @@ const loadPartitions = 30
 
 // warmUp gives Ottla one short run of each load, which is enough for the producer's JVM.
 func (c *cluster) warmUp(ctx context.Context) error {
-	each, floods, trickles := 2500*time.Millisecond, len(c.producers), 1
+	each := 2500 * time.Millisecond
+	floods, trickles := len(c.producers), 1
 	if c.Kind.IsKafka() {
 		each = 10 * time.Second
 		floods = int(*warmUp / 2 / each)

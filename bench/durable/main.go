@@ -112,7 +112,7 @@ func measure(dir string, k *beside.Kind, out *beside.Figures) (err error) {
 	ctx := context.Background()
 	c := &cluster{Cluster: beside.Cluster{Dir: dir, Kind: k}, out: out}
 	defer c.close()
-	hasFsyncs := k.Name == kafkaWithFsyncs || !k.IsKafka() && k.Name != ottlaWithoutFsyncs
+	hasFsyncs := k.Name == kafkaWithFsyncs || (!k.IsKafka() && k.Name != ottlaWithoutFsyncs)
 	if err := c.launch(ctx, hasFsyncs); err != nil {
 		return err
 	}

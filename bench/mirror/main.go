@@ -93,7 +93,9 @@ func main() {
 		if err := b.check(kinds); err != nil {
 			return err
 		}
-		b.ottla, b.kafka, b.dir, b.out = kinds[0], kinds[1], dir, out
+		b.ottla, b.kafka = kinds[0], kinds[1]
+		b.dir = dir
+		b.out = out
 		return b.measure(ctx)
 	})
 }

@@ -137,11 +137,6 @@ func until(ctx context.Context, what string, holds func() bool) error {
 	return beside.Until(ctx, what, 10*time.Millisecond, holds)
 }
 
-// metadata asks broker 1.
-func (c *cluster) metadata(ctx context.Context, topics ...string) (*kmsg.MetadataResponse, error) {
-	return beside.Metadata(ctx, c.admin.SeedBrokers()[0], topics...)
-}
-
 // Request implements kmsg.Requestor with ask.
 func (c *cluster) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return ask[kmsg.Response](ctx, c, req)
