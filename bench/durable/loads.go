@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/bench/keyed"
 )
@@ -66,21 +68,30 @@ func (c *cluster) measureSmallRecords(ctx context.Context) error {
 
 func (c *cluster) measureLargeWrites(context.Context) error {
 	defer c.supplyMemory()()
-	var cpuBefore time.Duration
-	var errBefore error
+	var metering errgroup.Group
+	var cpu time.Duration
 	records, err := c.runFranzGo(load{topic: c.topic, leadIn: *leadIn, window: *window}, func() {
-		cpuBefore, errBefore = beside.TotalCPU(c.Nodes())
+		metering.Go(func() (err error) {
+			cpu, err = c.cpuDuring(*window)
+			return err
+		})
 	})
-	cpu, errCPU := beside.TotalCPU(c.Nodes())
 	resident, errResident := c.residentMB()
-	if err := errors.Join(err, errBefore, errCPU, errResident); err != nil {
+	if err := errors.Join(err, metering.Wait(), errResident); err != nil {
 		return fmt.Errorf("large writes: %w", err)
 	}
 	rate := records * valueBytes / 1e6
 	c.out.Add("large writes", "MB/s", rate)
-	c.out.Add("large writes: CPU per GB", "s", (cpu-cpuBefore).Seconds()/(rate*window.Seconds()/1000))
+	c.out.Add("large writes: CPU per GB", "s", cpu.Seconds()/(rate*window.Seconds()/1000))
 	c.out.Add("RSS of the three nodes after large writes", "MB", resident)
 	return nil
+}
+
+func (c *cluster) cpuDuring(d time.Duration) (time.Duration, error) {
+	before, errBefore := beside.TotalCPU(c.Nodes())
+	time.Sleep(d)
+	after, errAfter := beside.TotalCPU(c.Nodes())
+	return after - before, errors.Join(errBefore, errAfter)
 }
 
 func (c *cluster) residentMB() (sum float64, _ error) {
