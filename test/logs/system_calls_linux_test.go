@@ -112,6 +112,6 @@ func confineThread(t *testing.T, allowed []string) {
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	_, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program)))
 	if errno != 0 {
-		t.Skipf("the kernel has no seccomp filters: %v", errno)
+		thorough.Lacks(t, "the kernel has no seccomp filters: %v", errno)
 	}
 }

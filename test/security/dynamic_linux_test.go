@@ -22,7 +22,7 @@ func hang(t *testing.T, path string) (release func()) {
 	eventually(t, "take a lease", func() error {
 		_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
 		if errors.Is(err, unix.EINVAL) {
-			t.Skip("this file system has no leases")
+			thorough.Lacks(t, "this file system has no leases")
 		}
 		return err
 	})
