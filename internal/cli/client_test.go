@@ -273,7 +273,7 @@ func TestAConsumerDoesNotSkipRecordsForADeletedOffset(t *testing.T) {
 	c := ottlatest.Start(t, ottlatest.Topic("t", 1))
 	c.Produce("t", ottlatest.Record{Value: []byte("a")}, ottlatest.Record{Value: []byte("b")})
 	at, cut := " -b "+c.BootstrapServers(), filepath.Join(t.TempDir(), "cut.json")
-	awaitResult(t, "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
+	requireResult(t, "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
 	needs(t, os.WriteFile(cut, []byte(`{"partitions":[{"topic":"t","partition":0,"offset":1}]}`), 0o600))
 	expectResult(t, "ottla delete-records --offset-json-file "+cut+at, 0, "low_watermark: 1")
 	consumer := "ottla console-consumer --topic t --exit-at-end" + at

@@ -37,7 +37,7 @@ func newQueues(t *testing.T, options ...ottlatest.Option) queues {
 }
 
 func (q queues) configure(group, settings string) {
-	awaitResult(q.t, "configs --alter --group "+group+" --add-config "+settings+q.asAdmin, 0, "")
+	requireResult(q.t, "configs --alter --group "+group+" --add-config "+settings+q.asAdmin, 0, "")
 }
 
 func (q queues) add(topic string, partition int32, values ...string) {
@@ -103,7 +103,7 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 
 	position := filepath.Join(t.TempDir(), "position")
 	onlyNew := dropped + " --topic jobs --position-file " + position + q.asShop
-	awaitResult(t, "acls --add --allow-principal User:ann --operation Describe --topic jobs"+q.asAdmin, 0, "")
+	requireResult(t, "acls --add --allow-principal User:ann --operation Describe --topic jobs"+q.asAdmin, 0, "")
 	awaitResult(t, "topics --list"+q.ann, 0, "jobs")
 	expectResult(t, "ottla "+dropped+" --topic jobs --position-file "+position+q.ann, 1, `needs Read on it\n\S+ is unchanged`)
 	expectResult(t, "ottla "+dropped+" --position-file "+position+q.asShop, 1, `left out 1 letter.*with --topic\n\S+ is unchanged`)
@@ -117,10 +117,10 @@ func TestDroppedJobsOfTheInternalTopic(t *testing.T) {
 
 	stop()
 	plan := settingsFile(t, `{"version":1,"partitions":[{"topic":"jobs","partition":0,"offset":2}]}`)
-	awaitResult(t, "delete-records --offset-json-file "+plan+q.asAdmin, 0, "")
+	requireResult(t, "delete-records --offset-json-file "+plan+q.asAdmin, 0, "")
 	expectResult(t, "ottla "+dropped+" --topic jobs"+q.asShop, 1, `\A`+jobLine("jobs", 0, 3, "bad2")+`.*cannot print 1 job of jobs-0: retention.*offsets 1\n\z`)
-	awaitResult(t, "topics --delete --topic secret"+q.asAdmin, 0, "")
-	awaitResult(t, "topics --create --topic secret"+q.asAdmin, 0, "")
+	requireResult(t, "topics --delete --topic secret"+q.asAdmin, 0, "")
+	requireResult(t, "topics --create --topic secret"+q.asAdmin, 0, "")
 	q.add("secret", 0, "another job")
 	awaitResult(t, dropped+" --topic secret"+q.asAdmin, 1, `\AWarning: cannot print 1 job of secret-0: the topic was deleted and created again`)
 
@@ -139,7 +139,7 @@ func TestDroppedJobsOfTheGroupsOwnTopic(t *testing.T) {
 	q.add("jobs", 0, "bad1", "good")
 	q.work("workers", "jobs")
 	awaitResult(t, "health"+q.asAdmin, 1, `A share group cannot write the dead letters.*group "workers": jobs-0: 1 letter cannot be written: topic dlq.jobs does not exist`)
-	awaitResult(t, "topics --create --topic dlq.jobs --config errors.deadletterqueue.group.enable=true"+q.asAdmin, 0, "")
+	requireResult(t, "topics --create --topic dlq.jobs --config errors.deadletterqueue.group.enable=true"+q.asAdmin, 0, "")
 	const dropped = "share-groups --dropped --group workers"
 	awaitResult(t, dropped+q.asAdmin, 0, `\A`+jobLine("jobs", 0, 0, "bad1")+`\z`)
 	awaitResult(t, "health"+q.asAdmin, 0, `\AHealthy`)
@@ -149,6 +149,6 @@ func TestDroppedJobsOfTheGroupsOwnTopic(t *testing.T) {
 	awaitResult(t, "configs --describe --group workers"+q.asAdmin, 0, "copy.record.enable=false")
 	q.add("jobs", 0, "bad2")
 	awaitResult(t, dropped+q.asAdmin, 0, `\A`+jobLine("jobs", 0, 0, "bad1")+jobLine("jobs", 0, 2, "bad2")+`\z`)
-	awaitResult(t, "topics --delete --topic jobs"+q.asAdmin, 0, "")
+	requireResult(t, "topics --delete --topic jobs"+q.asAdmin, 0, "")
 	awaitResult(t, dropped+q.asAdmin, 1, `\A`+jobLine("jobs", 0, 0, "bad1")+`Warning: cannot print 1 job of jobs-0: the topic was deleted`)
 }

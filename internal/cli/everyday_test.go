@@ -68,7 +68,7 @@ func TestMistakesGetShortAnswers(t *testing.T) {
 func TestCompletionOffersOnlyNamesThatStayText(t *testing.T) {
 	t.Parallel()
 	at := " -b " + ottlatest.Start(t, ottlatest.Topic("t", 1)).BootstrapServers()
-	awaitResult(t, "consumer-groups --reset-offsets --group g1 --group g$(id) --group g;id --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
+	requireResult(t, "consumer-groups --reset-offsets --group g1 --group g$(id) --group g;id --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
 	awaitResult(t, "__complete consumer-groups"+at+" --group g", 0, `^g1\n:4`)
 	awaitResult(t, "__complete explain partition"+at+" t", 0, `^t-0\n:4`)
 	expectResult(t, "ottla __complete topics -b "+silentAddress(t)+" --topic t", 0, `^:4`)
@@ -80,7 +80,7 @@ func TestJSON(t *testing.T) {
 		ottlatest.User("shop", "hunter2"), ottlatest.Allow("shop", "Read", ottlatest.OnTopic("t")))
 	at := " -b " + c.BootstrapServers() + " --command-config " + c.ClientFile()
 	c.Produce("t", ottlatest.Record{}, ottlatest.Record{})
-	awaitResult(t, "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
+	requireResult(t, "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute"+at, 0, "NEW-OFFSET")
 	for line, want := range map[string]string{
 		"topics --list --exclude-internal":                    `{"items":[{"topic":"t"}],"error":null}`,
 		"topics --describe --topic t":                         `"partitions":[{"partition":0,"leader":1,"replicas":[1],"isr":[1],"elr":[],"lastKnownElr":[],"adding":[],"removing":[]}]`,

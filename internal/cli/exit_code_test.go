@@ -295,18 +295,18 @@ func partlyBrokenCluster(t *testing.T) map[string]string {
 	broker := c.Node(1).Addr()
 	at := fmt.Sprintf(" -b %s --command-config %s/admin", broker, dir)
 	for _, topic := range []string{"t0", "t1", "hidden", "compacted --config cleanup.policy=compact"} {
-		awaitResult(t, "topics --create --replica-assignment 1 --topic "+topic+at, 0, "")
+		requireResult(t, "topics --create --replica-assignment 1 --topic "+topic+at, 0, "")
 	}
-	awaitResult(t, "topics --create --replica-assignment 2 --topic solo"+at, 0, "")
+	requireResult(t, "topics --create --replica-assignment 2 --topic solo"+at, 0, "")
 	for _, topic := range []string{"verify-false", "verify-true", "cancel-false", "cancel-true"} { // each run clears its throttle
-		awaitResult(t, "topics --create --replica-assignment 2 --config leader.replication.throttled.replicas=0:2 --topic "+topic+at, 0, "")
+		requireResult(t, "topics --create --replica-assignment 2 --config leader.replication.throttled.replicas=0:2 --topic "+topic+at, 0, "")
 		plan := fmt.Sprintf(`{"partitions":[{"topic":%q,"partition":0,"replicas":[2]}]}`, topic)
 		needs(t, os.WriteFile(filepath.Join(dir, topic), []byte(plan), 0o600))
 	}
-	awaitResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group g0 --topic solo"+at, 0, "")
-	awaitResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group r0 --group d1 --topic t0"+at, 0, "")
-	awaitResult(t, "share-groups --reset-offsets --to-earliest --execute --group s0 --topic t0"+at, 0, "")
-	awaitResult(t, "transactions forceTerminateTransaction --transactionalId x"+at, 0, "")
+	requireResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group g0 --topic solo"+at, 0, "")
+	requireResult(t, "consumer-groups --reset-offsets --to-earliest --execute --group r0 --group d1 --topic t0"+at, 0, "")
+	requireResult(t, "share-groups --reset-offsets --to-earliest --execute --group s0 --topic t0"+at, 0, "")
+	requireResult(t, "transactions forceTerminateTransaction --transactionalId x"+at, 0, "")
 	c.Produce("t0", ottlatest.Record{Value: []byte("v")})
 	c.Node(2).Stop()
 

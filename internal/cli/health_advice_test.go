@@ -22,9 +22,9 @@ func rejoin(t *testing.T, n *servertest.Cluster, at, oldVoter string) {
 	needs(t, os.Rename(n.Data, n.Data+".aside"))
 	launchNode(t, n, "-t one --no-initial-controllers").WaitFor(t, "Kafka Server started")
 	if oldVoter != "" {
-		awaitResult(t, fmt.Sprint("metadata-quorum", at, " remove-controller --controller-id ", n.ID, " --controller-directory-id ", oldVoter), 0, "")
+		requireResult(t, fmt.Sprint("metadata-quorum", at, " remove-controller --controller-id ", n.ID, " --controller-directory-id ", oldVoter), 0, "")
 	}
-	awaitResult(t, "metadata-quorum"+at+" --command-config "+n.Properties+" add-controller", 0, "")
+	requireResult(t, "metadata-quorum"+at+" --command-config "+n.Properties+" add-controller", 0, "")
 }
 
 func TestTheAdviceForThreeFoundersWorks(t *testing.T) {
@@ -37,7 +37,7 @@ func TestTheAdviceForThreeFoundersWorks(t *testing.T) {
 	}
 	for i, n := range nodes {
 		servers[i].WaitFor(t, "Kafka Server started")
-		awaitResult(t, fmt.Sprint("topics --create --replication-factor 1 --topic of-", n.ID, " -b ", n.Bootstrap), 0, "Created")
+		requireResult(t, fmt.Sprint("topics --create --replication-factor 1 --topic of-", n.ID, " -b ", n.Bootstrap), 0, "Created")
 	}
 	at := " -b " + nodes[0].Bootstrap
 	awaitResult(t, "health"+at, 1, `each lead a quorum of their own.*`+formatAdvice)
@@ -69,7 +69,8 @@ func TestTheAdviceForAMovedMetadataLogWorks(t *testing.T) {
 	t.Parallel()
 	n := servertest.New(t)
 	server := launchNode(t, n, "-t one --standalone")
-	awaitResult(t, "topics --create --topic kept -b "+n.Bootstrap, 0, "Created")
+	server.WaitFor(t, servertest.Started)
+	requireResult(t, "topics --create --topic kept -b "+n.Bootstrap, 0, "Created")
 	server.Stop(t)
 	dir := t.TempDir()
 	needs(t, os.Rename(filepath.Join(n.Data, "__cluster_metadata-0"), filepath.Join(dir, "__cluster_metadata-0")))

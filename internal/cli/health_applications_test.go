@@ -134,7 +134,7 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	nodes, secured := withApplicationsListener(t, "auto.create.topics.enable=false")
 	_, at := launchAll(t, nodes)
 	for _, topic := range []string{"orders --partitions 2", "payments", "small --config max.message.bytes=500", "quiet"} {
-		awaitResult(t, "topics --create --topic "+topic+at, 0, "Created")
+		requireResult(t, "topics --create --topic "+topic+at, 0, "Created")
 	}
 	a := runApplications(t, nodes[0].Bootstrap)
 
@@ -217,9 +217,9 @@ func TestHealthNamesFailingApplications(t *testing.T) {
 	awaitResult(t, "health --json"+at, 0, `"status": "healthy".*"severity": "failing".*"claimedUser": "shop".*"ageMs": \d{5}.*"failingApplications": 2,\s*"refusedClients": 4,\s*"groupsBehind": 5`)
 	awaitResult(t, "explain group sluggish"+at, 0, `History: \d+ rebalances in the last`)
 
-	awaitResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")
-	awaitResult(t, "transactions"+at+" forceTerminateTransaction --transactionalId forgetful", 0, "")
-	awaitResult(t, "topics --create --topic odrers"+at, 0, "Created")
+	requireResult(t, "configs --alter --topic __consumer_offsets --add-config max.message.bytes=3000000"+at, 0, "")
+	requireResult(t, "transactions"+at+" forceTerminateTransaction --transactionalId forgetful", 0, "")
+	requireResult(t, "topics --create --topic odrers"+at, 0, "Created")
 	if out := awaitResult(t, "health"+at, 0, `NOTE: Client "huge" was refused earlier`); strings.Contains(out, `"blocked"`) || strings.Contains(out, `"typo"`) {
 		t.Errorf("the advice has not helped:\n%s", out)
 	}
@@ -230,7 +230,7 @@ func TestHealthNamesCrashesAndNoRollingRestart(t *testing.T) {
 	t.Parallel()
 	nodes, _ := withApplicationsListener(t, "default.replication.factor=3")
 	servers, at := launchAll(t, nodes)
-	awaitResult(t, "topics --create --topic orders --partitions 6"+at, 0, "Created")
+	requireResult(t, "topics --create --topic orders --partitions 6"+at, 0, "Created")
 	a := runApplications(t, nodes[0].Bootstrap)
 	a.write(a.client("writer"), "orders", 6, []byte("v"))
 	a.consume("reader", "orders", all)

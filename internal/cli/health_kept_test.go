@@ -16,7 +16,7 @@ func TestHealthListsKeptRecords(t *testing.T) {
 	n.Format(t)
 	server := n.Start(t)
 	at := " -b " + n.Bootstrap
-	awaitResult(t, "topics --create --topic orders"+at, 0, "Created")
+	requireResult(t, "topics --create --topic orders"+at, 0, "Created")
 	awaitResult(t, "get-offsets --topic orders"+at, 0, "orders:0:0")
 	server.Stop(t)
 	topicID, err := os.ReadFile(filepath.Join(n.Data, "orders-0", "partition.metadata"))
@@ -37,7 +37,7 @@ func TestHealthListsKeptRecords(t *testing.T) {
 	awaitResult(t, "health"+at, 1, `(?s)orders-0: \S+/truncated.orders-0.00-stray \(\d+ B, set aside \w+ ago\) has records that a new leader lacked; retention deletes it after 2\d{3}-`+
 		`.*stray logs: 4, saved files: 1\n  - orders-0: \S+damaged \(9.0 kB[^\n]+\n  - old-3: \S+ \(4.0 kB[^\n]+retention spares it, because its topic is unknown\n  - old-2[^\n]+\n  - 2 smaller ones are not shown\n`)
 	awaitResult(t, "explain problems"+at, 0, `(?s)old-0: .*Node 1: \S+damaged \(10 B, set aside \w+ ago\) has a damaged segment of the metadata log`)
-	awaitResult(t, "acls --add --deny-principal User:ANONYMOUS --operation All --topic orders"+at, 0, "")
+	requireResult(t, "acls --add --deny-principal User:ANONYMOUS --operation All --topic orders"+at, 0, "")
 	awaitResult(t, "topics --describe --topic orders"+at, 1, "")
 	if out := awaitResult(t, "explain problems"+at, 0, `truncated.\*-stray directories: 1`); strings.Contains(out, "orders-0") {
 		t.Errorf("the report names a topic that the user may not describe:\n%s", out)

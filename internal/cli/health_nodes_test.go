@@ -55,9 +55,9 @@ func TestControllersAreCheckedWithoutTheirLogin(t *testing.T) {
 		"listener.name.controller.ssl.client.auth=required",
 		"ssl.keystore.type=PEM", "ssl.keystore.location="+keystore, "ssl.truststore.type=PEM", "ssl.truststore.location="+truststore)
 	controller := launchNode(t, controllers[0], "-t one --standalone")
-	launchNode(t, brokers[0], "-t one --no-initial-controllers")
+	launchNode(t, brokers[0], "-t one --no-initial-controllers").WaitFor(t, servertest.Started)
 	at := " -b " + brokers[0].Bootstrap
-	awaitResult(t, "topics --create --topic t"+at, 0, "Created")
+	requireResult(t, "topics --create --topic t"+at, 0, "Created")
 	awaitResult(t, "explain partition t-0"+at, 0, `without the metadata log: the controllers' listener needs settings with security.protocol=SSL`)
 	out := awaitResult(t, "health"+at, 0, `^Healthy; a certificate expires soon: .*RISK: A certificate of node 101 .*keystore of listener CONTROLLER.* on nodes 1,101`)
 	if strings.Contains(out, "refused") || strings.Contains(out, "Not checked") || strings.Contains(controller.Log(), "handshake") {
@@ -70,8 +70,9 @@ func TestHealthNamesAnUnusableRemoteMetadataTopic(t *testing.T) {
 	const key = "rlmm.config.remote.log.metadata.topic.num.partitions"
 	n := servertest.New(t, "remote.log.storage.system.enable=true", "ottla.remote.storage.url=file://"+t.TempDir(), key+"=2")
 	server := launchNode(t, n, "-t one --standalone")
+	server.WaitFor(t, servertest.Started)
 	at := " -b " + n.Bootstrap
-	awaitResult(t, "topics --create --if-not-exists --topic __remote_log_metadata --partitions 2 --replication-factor 1"+at, 0, "")
+	requireResult(t, "topics --create --if-not-exists --topic __remote_log_metadata --partitions 2 --replication-factor 1"+at, 0, "")
 	for _, c := range []struct {
 		partitions string
 		code       int

@@ -30,16 +30,32 @@ func typed(t *testing.T, line string) (code int, stdout, stderr string) {
 // diskNote matches what health says if the machine that runs the tests is short of space.
 var diskNote = regexp.MustCompile(`\nNOTE: Node \d+ has a disk with less than.*\n(  .*\n)+`)
 
-// awaitResult repeats a command until it exits with a code, and its output matches a pattern in which . also matches a line break.
+// checkResult runs a command. It must exit with a code, and its output must match a pattern in which . also matches a line break.
+func checkResult(t *testing.T, line string, wantCode int, pattern string) (string, error) {
+	code, out, errs := typed(t, "ottla "+line)
+	output := diskNote.ReplaceAllString(out, "") + errs
+	if code != wantCode || !regexp.MustCompile("(?s)"+pattern).MatchString(output) {
+		return output, fmt.Errorf("want exit code %d and %s, got %d and:\n%s", wantCode, pattern, code, output)
+	}
+	return output, nil
+}
+
+// requireResult runs a command once, and ends the test unless checkResult accepts it.
+func requireResult(t *testing.T, line string, wantCode int, pattern string) {
+	t.Helper()
+	output, err := checkResult(t, line, wantCode, pattern)
+	if err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	t.Logf("$ ottla %s\n%s", line, output)
+}
+
+// awaitResult repeats a command that changes nothing until checkResult accepts it.
 func awaitResult(t *testing.T, line string, wantCode int, pattern string) (output string) {
 	t.Helper()
-	poll.UntilSuccess(t, time.Minute, line, func() error {
-		code, out, errs := typed(t, "ottla "+line)
-		output = diskNote.ReplaceAllString(out, "") + errs
-		if code != wantCode || !regexp.MustCompile("(?s)"+pattern).MatchString(output) {
-			return fmt.Errorf("want exit code %d and %s, got %d and:\n%s", wantCode, pattern, code, output)
-		}
-		return nil
+	poll.UntilSuccess(t, time.Minute, line, func() (err error) {
+		output, err = checkResult(t, line, wantCode, pattern)
+		return err
 	})
 	t.Logf("$ ottla %s\n%s", line, output)
 	return output
@@ -69,9 +85,9 @@ func TestHealthGroupsSymptomsUnderADeadBroker(t *testing.T) {
 		ottlatest.Setting("offsets.topic.replication.factor", "1"), ottlatest.Setting("offsets.topic.num.partitions", "1"))
 	at := " -b " + c.BootstrapServers()
 	awaitResult(t, "health --wait 1m"+at, 0, `^Healthy: controller 101 leads 1 of 1 voter; 3 of 3 brokers serving; 2\d partitions\.\n`)
-	awaitResult(t, "consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute"+at, 0, "NEW-OFFSET")
+	requireResult(t, "consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute"+at, 0, "NEW-OFFSET")
 	victim := c.Leader("__consumer_offsets", 0)
-	awaitResult(t, fmt.Sprint("topics --create --topic solo --replica-assignment ", victim.ID(), at), 0, "Created")
+	requireResult(t, fmt.Sprint("topics --create --topic solo --replica-assignment ", victim.ID(), at), 0, "Created")
 	awaitResult(t, "health"+at, 0, `^Healthy.*RISK: The internal topic __consumer_offsets has replication factor 1.*RISK: .* solo`)
 
 	victim.Kill()
@@ -97,12 +113,12 @@ func TestHealthTakesNoReassignmentForAFault(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(2), ottlatest.Controllers(1))
 	at := " -b " + c.BootstrapServers()
-	awaitResult(t, "topics --create --topic t --replica-assignment 1"+at, 0, "Created")
+	requireResult(t, "topics --create --topic t --replica-assignment 1"+at, 0, "Created")
 	for range 8 {
 		c.Produce("t", ottlatest.Record{Value: make([]byte, 900_000)})
 	}
 	plan := settingsFile(t, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[2]}]}`)
-	awaitResult(t, "reassign-partitions --execute --throttle 1000 --reassignment-json-file "+plan+at, 0, "Successfully")
+	requireResult(t, "reassign-partitions --execute --throttle 1000 --reassignment-json-file "+plan+at, 0, "Successfully")
 	awaitResult(t, "health"+at, 0, `^Healthy.*NOTE: Reassignments are in progress.*throttle`)
 }
 
@@ -138,7 +154,7 @@ func TestExplainNamesATransactionThatHoldsOffsets(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Topic("in", 1), ottlatest.Setting("offsets.topic.num.partitions", "1"))
 	at := " -b " + c.BootstrapServers()
-	awaitResult(t, "consumer-groups --reset-offsets --group other --topic in --to-earliest --execute"+at, 0, "NEW-OFFSET")
+	requireResult(t, "consumer-groups --reset-offsets --group other --topic in --to-earliest --execute"+at, 0, "NEW-OFFSET")
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.TransactionalID("copier"), kgo.TransactionTimeout(10*time.Minute))
 	needs(t, err)
 	defer client.Close()
@@ -175,7 +191,7 @@ func TestExplainSaysWhatKeepsRecords(t *testing.T) {
 // launchNode runs a node as a process of the test binary, which TestMain has put on the PATH.
 func launchNode(t *testing.T, n *servertest.Cluster, formatFlags string) *servertest.Server {
 	if formatFlags != "" {
-		awaitResult(t, "storage format -c "+n.Properties+" "+formatFlags, 0, "")
+		requireResult(t, "storage format -c "+n.Properties+" "+formatFlags, 0, "")
 	}
 	return servertest.LaunchProgram(t, "ottla", "server", n.Properties)
 }
@@ -233,12 +249,13 @@ func TestHealthNamesADeniedPrincipal(t *testing.T) {
 	awaitResult(t, "health --command-config "+login+" --bootstrap-controller "+start("User:admin")[0].Controller, 1, `OUTAGE: The authorizer.*disconnects User:node`)
 
 	at := " -b " + start("User:node")[0].Bootstrap
-	awaitResult(t, "topics --create --topic t --replica-assignment 1:2"+at, 0, "Created")
-	awaitResult(t, "acls --add --cluster --allow-principal User:ANONYMOUS --operation Alter"+at, 0, "")
-	awaitResult(t, "producer-perf-test --topic t --num-records 20 --record-size 1 --throughput 10"+at, 0, "")
+	awaitResult(t, "health"+at, 0, `2 of 2 brokers serving`)
+	requireResult(t, "topics --create --topic t --replica-assignment 1:2"+at, 0, "Created")
+	requireResult(t, "acls --add --cluster --allow-principal User:ANONYMOUS --operation Alter"+at, 0, "")
+	requireResult(t, "producer-perf-test --topic t --num-records 20 --record-size 1 --throughput 10"+at, 0, "")
 	awaitResult(t, "health"+at, 1, `DEGRADED: The authorizer.*denies ClusterAction to User:ANONYMOUS.*out of sync`)
 	awaitResult(t, "explain partition t-0"+at, 0, `denies ClusterAction to User:ANONYMOUS`)
-	awaitResult(t, "acls --add --cluster --allow-principal User:ANONYMOUS --operation ClusterAction"+at, 0, "")
+	requireResult(t, "acls --add --cluster --allow-principal User:ANONYMOUS --operation ClusterAction"+at, 0, "")
 	awaitResult(t, "health --wait 1m"+at, 0, `^Healthy`)
 }
 
@@ -246,7 +263,8 @@ func TestTheAdviceForALostMetaPropertiesWorks(t *testing.T) {
 	t.Parallel()
 	n := servertest.New(t)
 	server := launchNode(t, n, "-t one --standalone")
-	awaitResult(t, "topics --create --topic kept -b "+n.Bootstrap, 0, "Created")
+	server.WaitFor(t, servertest.Started)
+	requireResult(t, "topics --create --topic kept -b "+n.Bootstrap, 0, "Created")
 	server.Stop(t)
 	file := filepath.Join(n.Data, "meta.properties")
 	needs(t, os.Remove(file))
@@ -283,15 +301,15 @@ func TestHealthShowsTheRefusalsThatAUserMayDescribe(t *testing.T) {
 	awaitResult(t, "health"+root, 0, noFindings)
 
 	awaitResult(t, "topics --describe --topic orders"+watcher, 1, "")
-	awaitResult(t, "configs --alter --topic orders --add-config max.message.bytes=2000"+root, 0, "")
-	awaitResult(t, "configs --alter --user root --add-config producer_byte_rate=290"+root, 0, "")
+	requireResult(t, "configs --alter --topic orders --add-config max.message.bytes=2000"+root, 0, "")
+	requireResult(t, "configs --alter --user root --add-config producer_byte_rate=290"+root, 0, "")
 	poll.Until(t, time.Minute, "a rejected and throttled producer", func() bool {
 		typed(t, "ottla producer-perf-test --topic orders --num-records 1 --record-size 3000 --throughput -1"+root)
 		out := awaitResult(t, "health"+root, 0, `as User:watcher.*no ACL allows (?i:describe on topic):orders`)
 		return strings.Contains(out, "MESSAGE_TOO_LARGE") && strings.Contains(out, "A quota")
 	})
 	awaitResult(t, "health"+watcher, 0, `^Healthy[^\n]*\nRelease[^\n]*\nNot checked: failed logins[^\n]*need Alter on the cluster.\nIf one application[^\n]*\n$`)
-	awaitResult(t, "acls --add --allow-principal User:watcher --operation Describe --topic orders"+root, 0, "")
+	requireResult(t, "acls --add --allow-principal User:watcher --operation Describe --topic orders"+root, 0, "")
 	if out := awaitResult(t, "health"+watcher, 0, `MESSAGE_TOO_LARGE for topic "orders"`); strings.Contains(out, "quota") || strings.Contains(out, "2000") {
 		t.Errorf("without Alter, the report has a row without a topic, or a node's own words:\n%s", out)
 	}

@@ -10,11 +10,11 @@ func TestExplainAndHealthUseTheWordsOfQueues(t *testing.T) {
 	t.Parallel()
 	q := newQueues(t)
 	q.add("jobs", 0, "1", "2", "3", "4", "5")
-	awaitResult(t, "share-groups --reset-offsets --group workers --topic jobs --to-earliest --execute"+q.asShop, 0, "")
+	requireResult(t, "share-groups --reset-offsets --group workers --topic jobs --to-earliest --execute"+q.asShop, 0, "")
 	awaitResult(t, "explain group workers"+q.asShop, 0, `Total depth: 5.\n  jobs-0: depth 5. It has no worker.\nQueue: it has 0 workers and a depth of 5 jobs, of which workers hold 0.\n\z`)
 
 	plan := settingsFile(t, `{"version":1,"partitions":[{"topic":"jobs","partition":0,"offset":3}]}`)
-	awaitResult(t, "delete-records --offset-json-file "+plan+q.asAdmin, 0, "")
+	requireResult(t, "delete-records --offset-json-file "+plan+q.asAdmin, 0, "")
 	const lost = `\AHealthy[^\n]*a queue has lost jobs.*NOTE: Queue "workers" has lost jobs.*up to 3 unfinished jobs from jobs-0`
 	awaitResult(t, "health"+q.asAdmin, 0, lost)
 	awaitResult(t, "share-groups --describe --group workers"+q.asShop, 0, `jobs +0 +0 +2 *\n`)

@@ -31,10 +31,10 @@ func TestARemovalThatWouldStopTheQuorumIsRefused(t *testing.T) {
 	down.Stop()
 	refusal := fmt.Sprintf("first start voter %d, or remove it", down.ID())
 	awaitResult(t, removals[0]+" --dry-run", 1, refusal)
-	awaitResult(t, removals[0], 1, refusal)
-	awaitResult(t, removals[2], 0, "Removed KRaft controller")
-	awaitResult(t, removals[0], 0, "Removed KRaft controller")
-	awaitResult(t, "topics --create --if-not-exists --topic after -b "+c.BootstrapServers(), 0, "")
+	requireResult(t, removals[0], 1, refusal)
+	requireResult(t, removals[2], 0, "Removed KRaft controller")
+	requireResult(t, removals[0], 0, "Removed KRaft controller")
+	requireResult(t, "topics --create --if-not-exists --topic after -b "+c.BootstrapServers(), 0, "")
 }
 
 func TestARemovalWaitsForAVoterThatIsBusy(t *testing.T) {

@@ -109,7 +109,9 @@ func TestTheGuideProtectsTopics(t *testing.T) {
 	}
 
 	r.expect(lift, "Completed")
-	r.await("ottla delete-records --offset-json-file all.json", "low_watermark: 1")
+	describe := fmt.Sprint("ottla configs --describe --all --broker ", r.c.Leader("orders", 0).ID())
+	poll.Until(t, time.Minute, "the leader to drop the pattern", func() bool { return r.try(describe, "ottla.topic.protected.regex=") != nil })
+	r.expect("ottla delete-records --offset-json-file all.json", "low_watermark: 1")
 	r.expect("ottla topics --delete --topic orders", "")
 	r.await("ottla topics --describe --topic orders", "does not exist")
 }

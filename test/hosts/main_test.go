@@ -30,7 +30,7 @@ func run(t *testing.T, args, input string) {
 	shop.Check(t, try(0, args, input, ""))
 }
 
-// await repeats a command until it succeeds and prints a text.
+// await repeats a command that changes nothing until it succeeds and prints a text.
 func await(t *testing.T, args, text string) {
 	t.Helper()
 	shop.Eventually(t, func() error { return try(0, args, "", text) })

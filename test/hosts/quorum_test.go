@@ -132,7 +132,7 @@ func TestAllVotersGetNewAddresses(t *testing.T) {
 	shop.Check(t, try(0, command+others+" --new-addresses --execute", "", "Could be lost: no committed change."))
 	startAll(t, nodes, launch)
 	for _, n := range nodes[1:] {
-		await(t, "metadata-quorum --bootstrap-server "+nodes[0].Bootstrap+" --command-config "+n.Properties+" add-controller", "")
+		run(t, "metadata-quorum --bootstrap-server "+nodes[0].Bootstrap+" --command-config "+n.Properties+" add-controller", "")
 	}
 	awaitVoters(t, nodes)
 	awaitRecords(t, nodes[2])

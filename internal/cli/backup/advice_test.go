@@ -23,7 +23,7 @@ const (
 func (s *site) giveUp(output, topic string) {
 	s.Helper()
 	s.run(topicsLine+"--delete --topic "+topic, 0)
-	s.eventually(s.advice(output, `(ottla mirror delete --mirror [\w-]+)`)+atCluster, "Deleted")
+	s.once(s.advice(output, `(ottla mirror delete --mirror [\w-]+)`)+atCluster, "Deleted")
 }
 
 func (s *site) putObject(key string) {
@@ -58,7 +58,8 @@ func TestApplyRetentionNamesAnUnfinishedRestore(t *testing.T) {
 	retention := strings.Replace(restoreLine, "restore", "apply-retention", 1) + selection + " --at 0s"
 	s.run(retention, 1, "the restore of topic copy has not finished")
 	s.run(restoreLine+selection, 0)
-	s.eventually(retention, "Set the retention of 1 topic")
+	s.eventually(retention+" --dry-run", "Would set the retention of 1 topic")
+	s.run(retention, 0, "Set the retention of 1 topic")
 }
 
 func TestAnIncompleteTopicHoldsBackOnlyOneCheckpoint(t *testing.T) {
@@ -97,7 +98,7 @@ func TestAdviceAboutObjects(t *testing.T) {
 	s := newSite(t)
 	s.run(topicsLine+"--create --topic empty", 0)
 	backUp := runLine + " --once --topics empty\n"
-	s.eventually(backUp, "has 1 topic")
+	s.run(backUp, 0, "has 1 topic")
 	s.run(backUp+expireLine, 0)
 
 	s.putObject(archive.Hold{Number: 1, UntilMs: 1 << 50, Owner: archive.Owner(1)}.Key())
@@ -149,7 +150,8 @@ func TestRestoreRefusesGroupsWhileACoordinatorIsDown(t *testing.T) {
 	refused := s.advice(s.run(line+".*", 1), `group "(.)" has no coordinator`)
 	s.run(line+"[^"+refused+"]", 0, "Set the offsets of 1 group")
 	second.Start()
-	s.eventually(line+".*", "Set the offsets of 2 groups")
+	s.eventually(line+".* --dry-run", "Would set the offsets of 2 groups")
+	s.run(line+".*", 0, "Set the offsets of 2 groups")
 }
 
 func TestRestoreRefusesGroupsIfTheOffsetsTopicCannotBeCreated(t *testing.T) {

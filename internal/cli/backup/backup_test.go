@@ -134,7 +134,7 @@ func (s *site) settle() {
 	s.Helper()
 	s.changes++
 	setting := fmt.Sprint("log.cleaner.backoff.ms=", 15000+s.changes)
-	s.eventually("ottla configs --alter --broker-defaults --add-config "+setting+atCluster, "Completed")
+	s.once("ottla configs --alter --broker-defaults --add-config "+setting+atCluster, "Completed")
 	for _, broker := range s.cluster.Brokers() {
 		if broker.Running() {
 			s.eventually(fmt.Sprint("ottla configs --describe --all --broker ", broker.ID(), atCluster), setting)

@@ -32,7 +32,14 @@ func (s *site) advice(output, pattern string) string {
 	return match[1]
 }
 
-// eventually repeats a line until its output matches a pattern.
+// once runs a line whose output must match a pattern, with any exit code.
+func (s *site) once(line, pattern string) {
+	s.Helper()
+	_, out := ottla(s.Context(), s.args(line)...)
+	s.advice(out, "("+pattern+")")
+}
+
+// eventually repeats a line that changes nothing until its output matches a pattern.
 func (s *site) eventually(line, pattern string) {
 	s.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -92,7 +99,8 @@ func TestUndoARecreatedTopicWhileANodeIsDown(t *testing.T) {
 	s.run(retention+" --dry-run", 0, "Would set the retention of 1 topic")
 	s.run(retention, 0, "Set the retention of 1 topic")
 	s.eventually("ottla configs --describe --all --topic orders"+atCluster, `(?m)^ +retention.ms=604800000 `) // inherited again
-	s.eventually(retention, "has a retention already")
+	s.eventually(retention+" --dry-run", "has a retention already")
+	s.once(retention, "has a retention already")
 }
 
 func TestRestoreAfterABrokerWasUnregistered(t *testing.T) {
@@ -211,7 +219,8 @@ func TestRestoreOfOffsetsOnly(t *testing.T) {
 	s.backUp()
 	s.run(line+"--groups workers --dry-run", 0, "offset 1 of orders-0")
 	s.run(topicsLine+"--delete --topic orders\n"+topicsLine+"--create --topic orders", 0)
-	s.eventually(line+"--groups .*", "which now ends at 0")
+	s.eventually(line+"--groups .* --dry-run", "which now ends at 0")
+	s.once(line+"--groups .*", "which now ends at 0")
 }
 
 func TestAFencedRunHasItsOwnExitCode(t *testing.T) {

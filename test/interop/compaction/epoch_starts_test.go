@@ -42,8 +42,11 @@ func TestKafkaLeadsFromAdoptedEpochStarts(t *testing.T) {
 		})
 	}
 	const describe, consume = "topics --describe --topic table", "console-consumer --topic table --partition 0 --exit-at-end --offset "
-	await("topics --create --topic table --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=100 "+
-		"--config min.cleanable.dirty.ratio=0.001", "Created")
+	out, err := tool("topics --create --topic table --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=100 " +
+		"--config min.cleanable.dirty.ratio=0.001")
+	if err != nil {
+		t.Fatal(err, out)
+	}
 	producer, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(100*time.Millisecond), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +90,7 @@ func TestKafkaLeadsFromAdoptedEpochStarts(t *testing.T) {
 	})
 	kafka.Stop(t)
 	await(describe, "Leader: 1")
-	out, err := tool(consume + "0")
+	out, err = tool(consume + "0")
 	if err != nil || !strings.Contains(out, "shared") || !strings.Contains(out, "under Kafka") || strings.Contains(out, "diverged") {
 		t.Errorf("broker 1 serves %q (%v), want the shared value and Kafka's, but not the diverged one", out, err)
 	}
