@@ -78,7 +78,7 @@ func TestTheFirstNodeLosesItsVolume(t *testing.T) {
 			}
 			launch := func(n *servertest.Cluster) *servertest.Server { return launchContainer(t, n, variables...) }
 			servers := startAll(t, nodes, launch)
-			if warns := strings.Contains(servers[0].Log(), "KAFKA_INITIAL_CONTROLLERS"); warns == (how == "with initial controllers") {
+			if warns := strings.Contains(servers[0].Log(), "founds a quorum whenever its volume is empty"); warns == (how == "with initial controllers") {
 				t.Errorf("the warning about founding is logged: %t", warns)
 			}
 			awaitVoters(t, nodes)
