@@ -79,7 +79,11 @@ func TestSeveralFailures(t *testing.T) {
 	}
 	regression := []Failure{(&script{always, never}).failure()}
 	crash := []Failure{{First: Run{Damage: "panic: oops"}}}
-	const excused, tooMany, moot = "0 of 10 repeats", "more than 10 tests have failed", "another failure counts"
+	const (
+		excused = "0 of 10 repeats"
+		tooMany = "more than 10 tests have failed"
+		moot    = "another failure counts"
+	)
 
 	for name, c := range map[string]struct {
 		failures []Failure
