@@ -85,6 +85,61 @@ func TestDeletedCredentialClosesItsConnections(t *testing.T) {
 	check(t, renewed.use())
 }
 
+// loginWithSCRAM also renews a session.
+func (c rawClient) loginWithSCRAM(t *testing.T, user string) {
+	t.Helper()
+	c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "SCRAM-SHA-256"})
+	exchange, message, err := scram.Auth{User: user, Pass: secret}.AsSha256Mechanism().Authenticate(t.Context(), "")
+	for isDone := false; !isDone && err == nil; {
+		resp, ok := c.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}).(*kmsg.SASLAuthenticateResponse)
+		if !ok {
+			t.Fatalf("the node has closed the connection of %s", user)
+		}
+		isDone, message, err = exchange.Challenge(resp.SASLAuthBytes)
+	}
+	check(t, err)
+}
+
+// Each user has connections that have logged in once, twice, and that have closed. One request then deletes several users.
+func TestExactlyTheConnectionsOfDeletedUsersClose(t *testing.T) {
+	t.Parallel()
+	n := start(t, "SASL_PLAINTEXT", passwordSettings, "connections.max.reauth.ms=3600000")
+	users := []string{"ann", "ben", "cy", "di", "ed"}
+	open := map[string][]rawClient{}
+	for _, user := range users {
+		tool(t, "configs", "-b", n.Bootstrap, "--alter", "--user", user, "--add-config", "SCRAM-SHA-256=[password="+secret+"]")
+		eventually(t, "the user is known", func() error { return n.admits(t, kgo.SASL(scram.Auth{User: user, Pass: secret}.AsSha256Mechanism())) })
+		once, twice, closed := dialRaw(t, n.addr), dialRaw(t, n.addr), dialRaw(t, n.addr)
+		for _, c := range []rawClient{once, twice, closed, twice} {
+			c.loginWithSCRAM(t, user)
+		}
+		check(t, closed.Conn.(*net.TCPConn).CloseWrite())
+		_, err := io.Copy(io.Discard, closed)
+		check(t, err)
+		open[user] = []rawClient{once, twice}
+	}
+	admin := connect(t, n.addr, plainLogin("bob", secret))
+	for _, deleted := range [][]string{users[1:4], users[:1]} {
+		_, err := deletion(deleted...).RequestWith(bounded(t), admin)
+		check(t, err)
+		for _, user := range deleted {
+			for i, c := range open[user] {
+				if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+					t.Fatalf("%s is deleted, but its connection with %d logins is open: %v", user, i+1, err)
+				}
+			}
+			delete(open, user)
+		}
+		for user, conns := range open {
+			for _, c := range conns {
+				if c.ask(&kmsg.MetadataRequest{}) == nil {
+					t.Fatalf("the deletion of %v has closed a connection of %s", deleted, user)
+				}
+			}
+		}
+	}
+}
+
 func TestLeakedPasswordEndsAllLoginsOfItsUser(t *testing.T) {
 	t.Parallel()
 	n := start(t, "SASL_PLAINTEXT", passwordSettings)

@@ -1,7 +1,10 @@
 package configs
 
 import (
+	"fmt"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -163,5 +166,74 @@ func TestNoDefaultIsPinnedOnTheClustersState(t *testing.T) {
 	pins := m.PinInherited(1, `{"log.retention.bytes": "1"}`, false, slices.Values([]string{"__share_group_state", "orders"}), 10)
 	if len(pins) != 1 {
 		t.Errorf("the pins are %v", Describe(pins))
+	}
+}
+
+// Brokers register, change their files, go back to Kafka and are unregistered. No earlier registration may leave a trace.
+func TestOnlyEachBrokersLastRegistrationCounts(t *testing.T) {
+	files := []string{
+		"", "{}", `{"min.insync.replicas": "2", "delete.topic.enable": "false"}`, `{"min.insync.replicas": "3", "log.retention.hours": "1"}`,
+		`{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "log.retention.hours": "-1"}`,
+	}
+	const brokers = 3
+	describe := func(m *Manager) string {
+		broker, isOff := m.TurnedOffBy("delete.topic.enable")
+		text := fmt.Sprint("min ISR ", m.MinISR("t"), ", no deletions ", isOff, " at broker ", broker)
+		for id := range int32(brokers) {
+			text += fmt.Sprint("; known ", m.KnowsFile(id), ", authorizer ", m.HasAuthorizer(id))
+		}
+		return text
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	m, last := withFiles(t, ""), map[int32]string{}
+	for step := range 200 {
+		id := random.Int32N(brokers)
+		if random.IntN(4) == 0 {
+			m.ForgetBrokerFile(id)
+			delete(last, id)
+		} else {
+			last[id] = files[random.IntN(len(files))]
+			m.ReplayBrokerFile(id, last[id])
+		}
+		fresh := withFiles(t, "")
+		for _, id := range slices.Sorted(maps.Keys(last)) {
+			fresh.ReplayBrokerFile(id, last[id])
+		}
+		if got, want := describe(m), describe(fresh); got != want {
+			t.Fatalf("after step %d at broker %d: %s, but a controller that starts now has %s", step, id, got, want)
+		}
+	}
+}
+
+// A broker registers again until no pin is left. Each form of cleanup.policy that deletes needs both limits pinned.
+func TestEachPinIsInOneBatchOfAtMostTheLimit(t *testing.T) {
+	const file = `{"log.retention.ms": "1000", "log.retention.bytes": "1"}`
+	deletes := map[string]bool{"delete": true, "compact,delete": true, "delete,compact": true, "compact, delete": true, "compact": false, "": false}
+	policies := slices.Sorted(maps.Keys(deletes))
+	for limit := 1; limit <= 2*len(policies); limit++ {
+		m := withFiles(t, "", "{}")
+		m.store(Resource{Broker, ClusterDefault}, config.ProtectedTopicsKey, ".*")
+		var topics []string
+		for _, policy := range policies {
+			topics = append(topics, "t"+policy)
+			m.store(Resource{Topic, "t" + policy}, "cleanup.policy", policy)
+		}
+		pinned := map[string]int{}
+		for range 2*len(policies) + 1 {
+			pins := m.PinInherited(1, file, false, slices.Values(topics), limit)
+			if len(pins) > limit {
+				t.Fatalf("a batch of at most %d records has %d", limit, len(pins))
+			}
+			for _, pin := range pins {
+				r := pin.Record.(*metadata.ConfigRecord)
+				m.Replay(r)
+				pinned[r.ResourceName]++
+			}
+		}
+		for policy, isDeleting := range deletes {
+			if got := pinned["t"+policy]; got != map[bool]int{true: 2}[isDeleting] {
+				t.Errorf("in batches of %d, a protected topic with cleanup.policy=%s has got %d pins", limit, policy, got)
+			}
+		}
 	}
 }
