@@ -1,6 +1,7 @@
 package format
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -87,5 +88,33 @@ func TestAnUndecidedControllerDecidesOnce(t *testing.T) {
 	ok(quorumstate.Write(fsys, raftlog.Dir(usedByKafka.MetadataLogDir), election, 1, nil))
 	if IsUndecided(fsys, usedByKafka) {
 		t.Error("the mark counts after an election")
+	}
+}
+
+func TestWhatProvesThatAClusterExists(t *testing.T) {
+	fsys := real.New(real.Options{}).FS()
+	metadataLog := raftlog.Dir("")
+	for file, isData := range map[string]bool{
+		filepath.Join(metadataLog, "00000000000000000000.log"):           true,
+		snapshot.Path(metadataLog, snapshot.ID{EndOffset: 90, Epoch: 2}): true,
+		"orders-0/00000000000000000000.log":                              true,
+		"__consumer_offsets-7/partition.metadata":                        true,
+		snapshot.Path(metadataLog, snapshot.BootstrapID):                 false,
+		filepath.Join(metadataLog, undecidedFile):                        false,
+		"lost+found/1": false,
+	} {
+		for place := range 2 {
+			dirs := []string{t.TempDir(), t.TempDir()}
+			cfg := joiningController(t, "log.dirs="+strings.Join(dirs, ",")+"\nprocess.roles=broker,controller\nlisteners=C://a:1,PLAINTEXT://a:2\n"+
+				"listener.security.protocol.map=C:PLAINTEXT,PLAINTEXT:PLAINTEXT")
+			path := filepath.Join(dirs[place], file)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)); err != nil {
+				t.Fatal(err)
+			}
+			_, err := Unformatted(fsys, cfg, "AAAAAAAAAAAAAAAAAAAAAQ")
+			if HasData(fsys, cfg) != isData || (isData && err == nil) {
+				t.Errorf("%s in directory %d counts as data: %t; a format over it: %v", file, place, HasData(fsys, cfg), err)
+			}
+		}
 	}
 }

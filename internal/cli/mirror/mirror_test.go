@@ -444,10 +444,11 @@ func TestVerifyExplainsOnlyWhatCompactionRemoves(t *testing.T) {
 			must(t, producer.EndTransaction(t.Context(), kgo.TransactionEndTry(!isAbsent)))
 		}
 	}
-	write("whole", "a=1 b=1 a=2 b=2")
-	write("compacted", "-a=1 -b=1 a=2 b=2")
-	write("behind", "a=1 b=1")
-	write("wrong", "a=1 b=1 -a=2 b=2")
+	write("whole", "a=1 b=1 c=1 d=1 a=2 b=2 c=2 d=2")
+	write("compacted", "-a=1 -b=1 -c=1 -d=1 a=2 b=2 c=2 d=2")
+	write("behind", "a=1 b=1 c=1 d=1")
+	write("wrong", "a=1 b=1 c=1 d=1 -a=2 b=2 c=2 d=2")
+	write("compacted-wrong", "-a=1 -b=1 -c=1 -d=1 a=2 -b=2 c=2 d=2")
 	write("last", "z=1") // its transaction begins only once the markers above are written
 	client, err := admin.New(&command.Streams{}, c.BootstrapServers(), nil)
 	must(t, err)
@@ -458,13 +459,16 @@ func TestVerifyExplainsOnlyWhatCompactionRemoves(t *testing.T) {
 	}{
 		{"compacted", "whole", true, false}, {"whole", "compacted", true, false}, {"compacted", "behind", true, false},
 		{"compacted", "whole", false, true}, {"whole", "wrong", true, true}, {"wrong", "whole", true, true},
+		{"whole", "compacted-wrong", true, true}, {"compacted-wrong", "whole", true, true},
 	} {
-		comparison := &comparison{
-			theirs: newReader(client, "theirs", want.theirs, 0), ours: newReader(client, "ours", want.ours, 0),
-			isCompacted: want.isCompacted, keyLimit: 1, onProgress: func(_, _ int64) {},
-		}
-		if err := comparison.run(t.Context()); errors.As(err, new(difference)) != want.differs || err != nil && !want.differs {
-			t.Errorf("%+v: %v", want, err)
+		for _, keyLimit := range []int{1, 1, 1, 2, 2, 3, keysPerPass} { // each comparison spreads the keys over its passes anew
+			comparison := &comparison{
+				theirs: newReader(client, "theirs", want.theirs, 0), ours: newReader(client, "ours", want.ours, 0),
+				isCompacted: want.isCompacted, keyLimit: keyLimit, onProgress: func(_, _ int64) {},
+			}
+			if err := comparison.run(t.Context()); errors.As(err, new(difference)) != want.differs || err != nil && !want.differs {
+				t.Errorf("%+v, with %d keys in a pass: %v", want, keyLimit, err)
+			}
 		}
 	}
 }
