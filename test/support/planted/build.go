@@ -69,10 +69,14 @@ func build(scratch, pkg string, bugs []*bug, tags string) (binary string, err er
 	if err != nil {
 		return "", err
 	}
+	root, err := os.Getwd()
+	if err != nil {
+		return "", err
+	}
 	replacements := map[string]string{}
 	for file, text := range files {
-		replacements[file] = filepath.Join(dir, file)
-		if err := writeFile(replacements[file], text); err != nil {
+		replacements[filepath.Join(root, file)] = filepath.Join(dir, file)
+		if err := writeFile(filepath.Join(dir, file), text); err != nil {
 			return "", err
 		}
 	}
@@ -80,11 +84,13 @@ func build(scratch, pkg string, bugs []*bug, tags string) (binary string, err er
 	if err != nil {
 		return "", err
 	}
-	overlayFile := filepath.Join(dir, "overlay.json")
-	if err := writeFile(overlayFile, string(overlay)); err != nil {
+	binary = filepath.Join(dir, "test")
+	if err := writeFile(overlayOf(binary), string(overlay)); err != nil {
 		return "", err
 	}
-	binary = filepath.Join(dir, "test")
-	_, err = command(".", "go", "test", "-c", "-vet=off", "-tags", tags, "-overlay", overlayFile, "-o", binary, pkg)
+	_, err = command(".", "go", "test", "-c", "-vet=off", "-tags", tags, "-overlay", overlayOf(binary), "-o", binary, pkg)
 	return binary, err
 }
+
+// overlayOf returns the file that lists the changed files of a test binary.
+func overlayOf(binary string) string { return binary + ".overlay.json" }

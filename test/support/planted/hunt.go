@@ -148,6 +148,7 @@ func (c check) run(binary, bugName string, seeds seedRange) (output string, err 
 	}
 	cmd.Dir = c.pkg
 	cmd.Env = append(os.Environ(), "OTTLA_PLANTED_BUG="+bugName)
+	cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlayOf(binary)) // for tests that build the server
 	if seeds.first > 0 {
 		cmd.Env = append(cmd.Env, fmt.Sprint("OTTLA_SIM_FIRST=", seeds.first), fmt.Sprint("OTTLA_SIM_SEEDS=", seedsPerRun))
 	}
