@@ -66,6 +66,7 @@ var forms = []form{
 	{"consumer-groups --delete-offsets --group e0 --topic t0", `(t0 .*Successful.*\n){3}`, changes},
 	{"consumer-groups --delete --group d0 --group d1 --group d2", `'d0, d1, d2'\) was successful`, changes},
 	{"share-groups --describe --group s0", `s0 +t0 +0 `, 0},
+	{"share-groups --dropped --group s0 --topic t0 --position-file $DIR/position", `exit 0`, 0},
 	{"share-groups --reset-offsets --group s1 --topic t0 --to-latest --execute", `s1 +t0 +0 +5`, changes},
 	{"streams-groups --describe --all-groups", `exit 0`, 0},
 	{"transactions list", `\nx0 .*\n`, 0},
@@ -165,10 +166,10 @@ var allWell = map[string]string{"health": `(?s)^Healthy.*exit 0`, "explain probl
 var (
 	since40 = []string{
 		"reassign-partitions --execute --additional --disallow", "transactions list --transactional-id-pattern", "cluster list-endpoints --include",
-		"share-groups", "console-share-consumer",
+		"share-groups --(describe|reset)", "console-share-consumer",
 	}
 	since28 = []string{
-		"get-offsets .*max-timestamp", "explain topic", "groups --list --share",
+		"get-offsets .*max-timestamp", "explain topic", "groups --list --share", "share-groups --dropped",
 		"client-metrics --describe", "cluster (unregister|safe-to-stop)", "explain quorum", "features .*--dry-run", "metadata-(shell|quorum [^-])",
 		"metadata-quorum --command", "transactions (list|describe|abort|find)",
 	}
@@ -201,7 +202,8 @@ var conditions = []condition{
 	{name: "a dead broker", always: true, arrange: (*world).killBroker, wait: 3 * time.Second, except: map[string]string{
 		"consumer-groups --describe --all-groups$":   `(?s)(\ng\d+ +solo +0 +0 +- +- .*? t0 +0 +0 +5 +5 .*?){$GROUPS}solo-0: no leader.*exit 1`,
 		"consumer-groups --reset-offsets --group g0": `(?s)r0 +t0 +0 +5.*group g0: partition solo-0: no leader`,
-		"health": `(?s)Unhealthy.*solo-0.*exit 1`,
+		"health":        `(?s)Unhealthy.*solo-0.*exit 1`,
+		"explain topic": `(?s)retention.ms=[^\n]*; not counting broker 3\n.*started, not counting broker 3.*Groups that.* r0 `,
 		"reassign-partitions --execute --additional --throttle": `(?s)Successfully started.*broker 3 is down.*exit 0`,
 	}},
 	{name: "a frozen broker", arrange: func(w *world) { w.Node(3).Freeze() }, wait: 18 * time.Second},

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -58,6 +60,31 @@ func TestExplainTopicNamesItsClients(t *testing.T) {
 
 	c.Node(2).Stop()
 	awaitResult(t, "explain topic orders -b "+c.Node(1).Addr(), 1, `at least 5.1 kB with all.*started, not counting broker 2.*Left out: the clients: broker 2: it is down`)
+}
+
+func TestExplainTopicShowsTheShortestRetentionOfItsBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, condition{}, true)
+		for _, c := range []struct{ key, short, long, want string }{
+			{"log.retention.ms", "3600000", "7200000", `retention.ms=3600000 `},
+			{"log.retention.ms", "3600000", "-1", `retention.ms=3600000 `},
+			{"log.retention.bytes", "1000000", "-1", `retention.bytes=1000000\b`},
+			{"log.retention.bytes", "0", "-1", `retention.bytes=0\b`},
+			{"log.cleanup.policy", "[compact,delete]", "compact", `compact,delete`},
+		} {
+			for short := 1; short <= 3; short++ {
+				for id := 1; id <= 3; id++ {
+					value := map[bool]string{true: c.short, false: c.long}[id == short]
+					w.expect(t.Context(), fmt.Sprintf("configs --alter --broker %d --add-config %s=%s", id, c.key, value), `exit 0`)
+				}
+				time.Sleep(time.Second) // until each broker has its value
+				w.expect(t.Context(), "explain topic t1", fmt.Sprintf(`%s.*the shortest, on broker %d\n`, c.want, short))
+			}
+			for id := 1; id <= 3; id++ {
+				w.expect(t.Context(), fmt.Sprintf("configs --alter --broker %d --delete-config %s", id, c.key), `exit 0`)
+			}
+		}
+	})
 }
 
 func TestANewTopicDoesNotInheritTheClientsOfItsName(t *testing.T) {

@@ -121,7 +121,6 @@ func TestARecordThatRetentionWouldDeleteIsRefused(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.User("shop", "secret"), ottlatest.Allow("shop", "Write", ottlatest.OnTopic("hidden")),
 		ottlatest.Topic("week", 1), ottlatest.Topic("hidden", 1),
-		ottlatest.TopicWith("table", 1, map[string]string{"cleanup.policy": "compact"}),
 		ottlatest.TopicWith("stamped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"}))
 	daysOld := func(days int) string {
 		return fmt.Sprintf(`{"key":"k","value":"v","timestamp":%d}`, time.Now().AddDate(0, 0, -days).UnixMilli())
@@ -132,7 +131,17 @@ func TestARecordThatRetentionWouldDeleteIsRefused(t *testing.T) {
 	expectWrite(t, admin+"week", daysOld(8), 1, `older than retention.ms=604800000.*del\(.timestamp\)`)
 	expectWrite(t, admin+"created", daysOld(8), 1, `older than retention.ms`)
 	expectWrite(t, admin+"created-too", daysOld(6), 0, `^$`)
-	expectWrite(t, admin+"table", daysOld(8), 0, `^$`)
+	for i, want := range []struct {
+		key, value string
+		code       int
+	}{
+		{"cleanup.policy", "delete", 1}, {"cleanup.policy", "compact,delete", 1}, {"cleanup.policy", "delete, compact", 1},
+		{"cleanup.policy", "compact", 0}, {"cleanup.policy", "", 0}, {"retention.ms", "0", 1}, {"retention.ms", "-1", 0},
+	} {
+		topic := fmt.Sprint("t", i)
+		c.CreateTopicWith(topic, 1, map[string]string{want.key: want.value})
+		expectWrite(t, admin+topic, daysOld(8), want.code, []string{`^$`, `older than retention.ms`}[want.code])
+	}
 	expectWrite(t, admin+"stamped", daysOld(8), 0, `^$`)
 	expectWrite(t, flags+loginFile(t, "shop", "secret")+" --topic hidden", daysOld(8), 0, `^$`)
 }

@@ -2,6 +2,8 @@ package requests
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -89,6 +91,41 @@ func TestAProtectedTopicOutlivesAShorterRetentionInTheFile(t *testing.T) {
 	broker.Start(t)
 	broker.awaitTool("configs --describe --topic kept", "retention.ms=172800000")
 	broker.awaitTool("configs --describe --topic other", "are:\n<nil>")
+}
+
+// Only broker 2 lacks tiering. A plan is refused wherever it has the tiered topic among the others.
+func TestNoPlanGivesATieredTopicToABrokerWithoutTiering(t *testing.T) {
+	t.Parallel()
+	if *kafka {
+		t.Skip("Kafka has no store for a tier")
+	}
+	controllers, brokers := servertest.Nodes(t, 1, 2)
+	tiering := []string{"remote.log.storage.system.enable=true", "ottla.remote.storage.url=file://" + t.TempDir()}
+	controllers[0].Set(t, tiering...)
+	brokers[0].Set(t, tiering...)
+	run(t, controllers[0])
+	broker := run(t, brokers[0])
+	run(t, brokers[1])
+	broker.expectTool("topics --create --topic a --replica-assignment 1,1", "Created")
+	broker.expectTool("topics --create --topic m --replica-assignment 1,1 --config remote.storage.enable=true", "Created")
+	broker.expectTool("topics --create --topic z --replica-assignment 1,1", "Created")
+	broker.awaitTool("topics --describe --topic z", "Partition: 1")
+	const refusal = "cannot move the tiered topic m to broker 2"
+	for _, c := range []struct{ moves, want string }{ // a move is a topic, its partition and its new broker
+		{"m:0:2", refusal}, {"a:0:2 m:0:2", refusal}, {"m:0:2 z:0:2", refusal}, {"a:0:2 m:0:1 m:1:2 z:1:2", refusal},
+		{"a:0:2 m:0:1 z:0:2", "Successfully started"},
+	} {
+		var partitions []string
+		for move := range strings.FieldsSeq(c.moves) {
+			words := strings.Split(move, ":")
+			partitions = append(partitions, fmt.Sprintf(`{"topic":%q,"partition":%s,"replicas":[%s]}`, words[0], words[1], words[2]))
+		}
+		plan := filepath.Join(t.TempDir(), "plan.json")
+		if err := os.WriteFile(plan, []byte(`{"partitions":[`+strings.Join(partitions, ",")+`]}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		broker.expectTool("reassign-partitions --execute --reassignment-json-file "+plan, c.want)
+	}
 }
 
 func setRetention(topic, ms string) *protocol.IncrementalAlterConfigsRequest {

@@ -109,7 +109,9 @@ func TestExactlyTheConnectionsOfDeletedUsersClose(t *testing.T) {
 	for _, user := range users {
 		tool(t, "configs", "-b", n.Bootstrap, "--alter", "--user", user, "--add-config", "SCRAM-SHA-256=[password="+secret+"]")
 		eventually(t, "the user is known", func() error { return n.admits(t, kgo.SASL(scram.Auth{User: user, Pass: secret}.AsSha256Mechanism())) })
-		once, twice, closed := dialRaw(t, n.addr), dialRaw(t, n.addr), dialRaw(t, n.addr)
+		once := dialRaw(t, n.addr)
+		twice := dialRaw(t, n.addr)
+		closed := dialRaw(t, n.addr)
 		for _, c := range []rawClient{once, twice, closed, twice} {
 			c.loginWithSCRAM(t, user)
 		}

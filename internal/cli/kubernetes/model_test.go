@@ -110,7 +110,9 @@ func (m *model) scaleTo(pods int) {
 		}
 	}
 	for id := m.pods; id < pods; id++ {
-		m.brokers[id] = m.brokers[id] // it registers, unless it still is
+		if _, isRegistered := m.brokers[id]; !isRegistered {
+			m.brokers[id] = modelBroker{}
+		}
 	}
 	m.pods = pods
 }
