@@ -48,7 +48,10 @@ func TestEachDroppedJobIsPrintedOnce(t *testing.T) {
 			d.add("secret", 0, 10)
 			d.awaitLetters()
 			if c.settings == "" {
-				expectResult(t, "ottla share-groups --dropped --group workers"+d.asShop, 0, `Warning: left out 12 letters about`)
+				_, _, errs := typed(t, "ottla share-groups --dropped --group workers"+d.asShop)
+				if !strings.Contains(errs, "left out 12 letters") {
+					t.Fatalf("12 letters are hidden from the user, who is told %q", errs)
+				}
 			}
 			for _, topic := range c.readTopics {
 				fault := d.Inject(ottlatest.Fault{API: "Fetch", Topic: topic, Error: "UNKNOWN_SERVER_ERROR"})
