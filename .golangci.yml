@@ -1,4 +1,6 @@
 version: "2"
+run:
+  allow-parallel-runners: true # as in two checkouts
 linters:
   default: none
   enable:
@@ -16,7 +18,7 @@ linters:
   settings:
     exhaustive:
       default-signifies-exhaustive: true
-      ignore-types: "reflect.Kind|config.Type"
+      ignore-enum-types: "reflect.Kind|config.Type"
     sloglint:
       static-msg: true
       no-mixed-args: true

@@ -30,9 +30,6 @@ conda() {
 	compgen -G "$cache/ottla-$1/conda-meta/$1-$2-*" >/dev/null || micromamba create -q -y -p "$cache/ottla-$1" -c conda-forge "$1=$2"
 }
 
-# go_tool NAME builds a tool of tools/go.mod, and prints its path.
-go_tool() { go tool -modfile=tools/go.mod -n "$1"; }
-
 # object_stores installs SeaweedFS, and the emulators of Azure Blob Storage and Google Cloud Storage.
 object_stores() {
 	local dir=$cache/ottla-emulators

@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         steps:
-          - upgrade power recipes thorough coverage
+          - vet upgrade power recipes thorough coverage
           - interop applications security mirror
           - conformance migrations
           - suites
