@@ -104,6 +104,22 @@ func TestTheSettingLimitsTheProduceRequestsInProgress(t *testing.T) {
 	}
 }
 
+func TestSmallRequestsAreExemptAgainAMinuteAfterASlowFollower(t *testing.T) {
+	for burstMs, want := range map[int64]int{1000: 6, 59_000: 6, 61_000: 32} {
+		w := sim.NewWorld(1, sim.Options{})
+		log := &slowLog{world: w, node: w.NewNode("n"), hasSlowFollower: true, maxProduces: 6, exemptsSmall: true}
+		p := &timedProducer{node: w.NewNode("producer"), requestBytes: 1000, sent: append([]int64{0}, slices.Repeat([]int64{burstMs}, 40)...)}
+		p.node.Net().Dial(log.serve(t), env.DialOptions{}, p)
+		w.RunFor(500 * time.Millisecond)
+		log.hasSlowFollower = false
+		log.took = time.Hour
+		w.RunFor(time.Duration(burstMs) * time.Millisecond)
+		if got := len(log.appended) - 1; got != want {
+			t.Errorf("after %d ms, %d requests are in progress, want %d", burstMs, got, want)
+		}
+	}
+}
+
 func (l *slowLog) serve(t *testing.T) (addr string) {
 	t.Helper()
 	s := New(l.node, Options{
