@@ -87,7 +87,7 @@ var rounds = []round{
 func TestPowerCuts(t *testing.T) {
 	thorough.Only(t)
 	if earlierBinary == "" {
-		t.Skip("set OTTLA_EARLIER to the binary of the previous release")
+		thorough.Lacks(t, "set OTTLA_EARLIER to the binary of the previous release")
 	}
 	w := newWorld(t)
 	for i, r := range rounds {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // TestRollingUpgrade replaces the binary that OTTLA_EARLIER names by this version's, one node at a time and
@@ -17,7 +18,7 @@ import (
 func TestRollingUpgrade(t *testing.T) {
 	earlier := os.Getenv("OTTLA_EARLIER")
 	if earlier == "" {
-		t.Skip("set OTTLA_EARLIER to the binary of an earlier version")
+		thorough.Lacks(t, "set OTTLA_EARLIER to the binary of an earlier version")
 	}
 	fsyncs, err := beside.OttlaBinary(servertest.Binary(t)).InitFsyncs(t.TempDir())
 	if err != nil {
