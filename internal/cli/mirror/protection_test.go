@@ -2,12 +2,14 @@ package mirror
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/ottlatest"
+	"github.com/ottla-io/ottla/test/support/poll"
 )
 
 func TestApplyRetentionSparesAProtectedTopic(t *testing.T) {
@@ -44,10 +46,15 @@ func TestNoPartitionOfACopyHasFewerReplicas(t *testing.T) {
 	}
 }
 
-func topicReplicas(t *testing.T, c *ottlatest.Cluster, partition int32) []int32 {
+// topicReplicas waits until the broker that responds has heard of the topic.
+func topicReplicas(t *testing.T, c *ottlatest.Cluster, partition int32) (replicas []int32) {
 	t.Helper()
-	c.Leader("t", int(partition))
-	topics, err := kadm.NewClient(newClient(t, c)).ListTopics(t.Context(), "t")
-	must(t, err)
-	return topics["t"].Partitions[partition].Replicas
+	admin := kadm.NewClient(newClient(t, c))
+	poll.Until(t, time.Minute, "the partition", func() bool {
+		topics, err := admin.ListTopics(t.Context(), "t")
+		must(t, err)
+		replicas = topics["t"].Partitions[partition].Replicas
+		return len(replicas) > 0
+	})
+	return replicas
 }
