@@ -59,6 +59,7 @@ func TestHeapIsSteadyUnderChurn(t *testing.T) {
 	}
 	var live [2]map[string]int64
 	for phase := range live {
+		c.RunFor(time.Duration(phase) * time.Hour) // a broker remembers a deleted topic that long, for its kept records
 		for round := range 30 * minutes {
 			churnOnce(t, c, fmt.Sprint("n", phase, "-", round))
 		}
