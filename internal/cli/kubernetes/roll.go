@@ -9,10 +9,11 @@ import (
 )
 
 // brokenOutdated returns the pods that are not ready and have earlier values, because the new values may be their cure.
-// Those that have started come last, since the quorum may need their votes; otherwise the highest id is first.
+// The order is: those that fail on their host, those that have started and may still vote, and those without a host, which
+// may stay so and then block the others. Within each, the highest id is first.
 // While blocker fails to start with the new values, it returns none: they would break one pod more.
 func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
-	var started []pod
+	var started, hostless []pod
 	for _, p := range slices.Backward(pods) {
 		switch {
 		case p.isReady():
@@ -21,6 +22,8 @@ func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
 		case p.revision() == revision:
 		case p.server().Started:
 			started = append(started, p)
+		case p.Spec.NodeName == "":
+			hostless = append(hostless, p)
 		default:
 			broken = append(broken, p)
 		}
@@ -28,7 +31,7 @@ func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
 	if blocker != nil {
 		return nil, blocker
 	}
-	return append(broken, started...), nil
+	return slices.Concat(broken, started, hostless), nil
 }
 
 // replaceBroken deletes one outdated pod that is not ready. The disruption budget holds all drains meanwhile, and would refuse an eviction.
