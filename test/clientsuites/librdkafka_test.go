@@ -21,8 +21,8 @@ var librdkafkaLogins = map[string]string{
 	"0142": "sasl.mechanism=OAUTHBEARER\nenable.sasl.oauthbearer.unsecure.jwt=true\nsasl.oauthbearer.config=principal=admin\n",
 }
 
-// librdkafkaDamage matches the failures of test_msgver, and of the checks of a single record.
-var librdkafkaDamage = regexp.MustCompile(`(Verification of \d+ received messages failed|did not match message).*`)
+// librdkafkaDamage matches the failures of test_msgver and test_consume_msgs, and of the checks of a single record.
+var librdkafkaDamage = regexp.MustCompile(`(Verification of \d+ received messages failed|did not match message|consume_msgs: .*: \d+ failures|Incorrect key format|has empty key).*`)
 
 // librdkafkaPattern selects a test's file, whose other tests run with it.
 func librdkafkaPattern(test string) string { return "^" + test[:4] }

@@ -23,8 +23,8 @@ const (
 	maxFailures = 10
 )
 
-// Crash matches the line with which Go's runtime ends a node.
-var Crash = regexp.MustCompile(`(?m)^(panic|fatal error):.*`)
+// Crash matches the line with which Go's runtime ends a node, and that of a node which has caught its own panic.
+var Crash = regexp.MustCompile(`(?m)(^panic:|^fatal error:|Stopping the node after an internal error).*`)
 
 // Run is the outcome of one run of a test.
 type Run struct {

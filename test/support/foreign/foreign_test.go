@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -58,6 +59,14 @@ func TestOneFailure(t *testing.T) {
 		}
 		if c.script != (script{}) {
 			t.Errorf("%s: these runs are left: %+v", name, c.script)
+		}
+	}
+}
+
+func TestCrashMatchesTheLinesOfACaughtPanic(t *testing.T) {
+	for _, file := range []string{"env/real/real.go", "cli/serve/log_output.go"} {
+		if source, err := os.ReadFile("../../../internal/" + file); !Crash.Match(source) {
+			t.Errorf("Crash matches no message of %s (%v)", file, err)
 		}
 	}
 }
