@@ -94,7 +94,7 @@ func TestOnlyATransactionThatAllCoordinatorsDenyHangs(t *testing.T) {
 	isBusy, release := occupy()
 	<-isBusy
 	leaveOpen(t, i, 2, 778_000) // in partition 0, it would lower the live transaction's least age
-	for range 2 { // together longer than any other query may take
+	for range 2 {               // together longer than any other query may take
 		expect("orders-1@1 1 open transaction without a recent record, because the coordinators are slow to respond; look again in ten seconds", 0)
 	}
 	occupy()
