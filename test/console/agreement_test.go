@@ -169,7 +169,7 @@ func TestBalanceShowsTheRestOfARebalance(t *testing.T) {
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		printed(c.BootstrapServers(), "rebalance", "--topic", "orders", "--replication-factor", "2", "--throttle", "1024", "--execute")
+		printed(c.BootstrapServers(), "rebalance", "--topic", "orders", "--replication-factor", "2", "--throttle", "1024", "--max-disk-use", "100", "--execute")
 	})
 	v.await("/balance", "Its plan has 2 more moves", ">1 partition<")
 	v.lacks("/", "ottla-rebalance", "journal")
