@@ -49,6 +49,9 @@ kafka_and_clients() {
 	export KAFKA_LIBS
 }
 
+# test_names FILE... prints the names of their tests, as a pattern.
+test_names() { grep -ho '^func Test[A-Za-z0-9_]*' "$@" | cut -d' ' -f2 | paste -sd '|'; }
+
 # simulated_packages have tests that run whole nodes in the simulator.
 simulated_packages=(internal/{sim,backup,coordinator,mirror,tiered})
 
