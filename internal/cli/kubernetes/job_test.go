@@ -40,9 +40,6 @@ func podsOf(t *testing.T, words string) (pods []pod) {
 			t.Fatal(err)
 		}
 		p.Metadata.Name = shop.pod(id)
-		if status != "hostless" {
-			p.Spec.NodeName = "host"
-		}
 		pods = append(pods, p)
 	}
 	return pods
@@ -55,7 +52,6 @@ func TestWhichBrokenPodsAreReplaced(t *testing.T) {
 		"old:crashing old:crashing old:crashing": "[2 1 0]",
 		"old:crashing old:crashing new:waiting":  "[1 0]", // the cured pod waits for a quorum
 		"old:ready old:crashing old:waiting":     "[1 2]", // pods 0 and 2 are the quorum
-		"old:hostless old:crashing old:waiting":  "[1 2 0]",
 		"old:ready old:waiting new:crashing":     "blocked by 2",
 		"old:hostless new:imageless old:ready":   "blocked by 1",
 		"old:crashing stopping old:ready":        "blocked by 1",

@@ -9,11 +9,10 @@ import (
 )
 
 // brokenOutdated returns the pods that are not ready and have earlier values, because the new values may be their cure.
-// The order is: those that fail on their host, those that have started and may still vote, and those without a host, which
-// may stay so and then block the others. Within each, the highest id is first.
+// Those that have started come last, since the quorum may need their votes; otherwise the highest id is first.
 // While blocker fails to start with the new values, it returns none: they would break one pod more.
 func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
-	var started, hostless []pod
+	var started []pod
 	for _, p := range slices.Backward(pods) {
 		switch {
 		case p.isReady():
@@ -22,8 +21,6 @@ func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
 		case p.revision() == revision:
 		case p.server().Started:
 			started = append(started, p)
-		case p.Spec.NodeName == "":
-			hostless = append(hostless, p)
 		default:
 			broken = append(broken, p)
 		}
@@ -31,7 +28,7 @@ func brokenOutdated(pods []pod, revision string) (broken []pod, blocker *pod) {
 	if blocker != nil {
 		return nil, blocker
 	}
-	return slices.Concat(broken, started, hostless), nil
+	return append(broken, started...), nil
 }
 
 // replaceBroken deletes one outdated pod that is not ready. The disruption budget holds all drains meanwhile, and would refuse an eviction.
