@@ -52,6 +52,7 @@ func TestWhichBrokenPodsAreReplaced(t *testing.T) {
 		"old:crashing old:crashing old:crashing": "[2 1 0]",
 		"old:crashing old:crashing new:waiting":  "[1 0]", // the cured pod waits for a quorum
 		"old:ready old:crashing old:waiting":     "[1 2]", // pods 0 and 2 are the quorum
+		"old:ready old:hostless old:waiting":     "[1 2]",
 		"old:ready old:waiting new:crashing":     "blocked by 2",
 		"old:hostless new:imageless old:ready":   "blocked by 1",
 		"old:crashing stopping old:ready":        "blocked by 1",
