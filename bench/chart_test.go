@@ -55,12 +55,11 @@ func TestTheChartShowsTheFirstTable(t *testing.T) {
 	}
 }
 
-// drawPanel draws the cells' medians. The largest gets the full width.
+// drawPanel draws the cells' medians, and writes their ranges too. The largest gets the full width.
 func drawPanel(t *testing.T, x, y int, title string, cells []string) string {
 	t.Helper()
-	const nameWidth, fullWidth = 92, 185
+	const nameWidth, fullWidth = 92, 88
 	const lineHeight = 20
-	var medians []string
 	var values []float64
 	for _, cell := range cells[:len(bars)] {
 		median, _, _ := strings.Cut(cell, " ")
@@ -68,7 +67,6 @@ func drawPanel(t *testing.T, x, y int, title string, cells []string) string {
 		if err != nil {
 			t.Fatalf("%s: %v", title, err)
 		}
-		medians = append(medians, median)
 		values = append(values, value)
 	}
 	var svg strings.Builder
@@ -76,7 +74,7 @@ func drawPanel(t *testing.T, x, y int, title string, cells []string) string {
 	for i, bar := range bars {
 		line, width := y+(i+1)*lineHeight, max(int(fullWidth*values[i]/slices.Max(values)), 1)
 		fmt.Fprintf(&svg, `<text x="%d" y="%d">%s</text><rect x="%d" y="%d" width="%d" height="15" fill="%s"/><text x="%d" y="%[2]d">%[9]s</text>`+"\n",
-			x, line, bar.name, x+nameWidth, line-12, width, bar.color, x+nameWidth+width+5, medians[i])
+			x, line, bar.name, x+nameWidth, line-12, width, bar.color, x+nameWidth+width+5, cells[i])
 	}
 	return svg.String()
 }
