@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # Sourced by .ci/run, .ci/release and .ci/search in the root of the checkout: their environment, and the installation
 # of what they need besides Go, Java, Maven, Node and micromamba.
-export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath" # as in the packages, so that all steps share the build cache
+# All steps build as the packages do, so that they share the build cache. The packages hold no debug information either.
+export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false"
 unset OTTLA_BOOTSTRAP_SERVER OTTLA_COMMAND_CONFIG # they may name a real cluster
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 export PYTHONPATH=$cache/ottla-python${PYTHONPATH:+:$PYTHONPATH}
