@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func wantClusterRefused(t *testing.T, want string, args ...string) {
@@ -27,7 +28,7 @@ func TestClusterServesBothAddressesOfLocalhost(t *testing.T) {
 	t.Parallel()
 	probe, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
-		t.Skipf("this machine has no IPv6 loopback: %v", err)
+		thorough.Lacks(t, "this machine has no IPv6 loopback: %v", err)
 	}
 	probe.Close()
 	c := startCluster(t, "--brokers=1", "--controllers=0", "--topic=orders")

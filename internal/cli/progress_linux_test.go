@@ -23,7 +23,7 @@ func onTerminal(t *testing.T, interruptAt string, args ...string) (code int, std
 	t.Setenv("TERM", "xterm")
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skip("no pseudo-terminals: ", err)
+		thorough.Lacks(t, "no pseudo-terminals: %v", err)
 	}
 	defer master.Close()
 	fd := int(master.Fd())

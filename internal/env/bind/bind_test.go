@@ -5,13 +5,15 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func listenOnIPv6(t *testing.T) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
-		t.Skipf("this machine has no IPv6 loopback: %v", err)
+		thorough.Lacks(t, "this machine has no IPv6 loopback: %v", err)
 	}
 	t.Cleanup(func() { l.Close() })
 	return l

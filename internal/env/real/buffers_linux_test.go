@@ -10,13 +10,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/test/support/poll"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func socketOption(t *testing.T, k *conn, option int) (value int) {
 	var err error
 	controlErr := rawConn(k.socket).Control(func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, option) })
 	if errors.Is(err, unix.ENOPROTOOPT) {
-		t.Skipf("this kernel lacks socket option %d", option)
+		thorough.Lacks(t, "this kernel lacks socket option %d", option)
 	} else if err != nil || controlErr != nil {
 		t.Fatal(err, controlErr)
 	}
@@ -140,7 +141,7 @@ func TestAReceiveBufferShrinksOnlyOnceItsWindowHasClosed(t *testing.T) {
 		return bytes
 	}
 	if window() == 0 {
-		t.Skip("this kernel does not report the receive window")
+		thorough.Lacks(t, "this kernel does not report the receive window")
 	}
 	const limit = 16 << 10
 	if _, err := client.Write(make([]byte, 2*limit)); err != nil {

@@ -19,7 +19,7 @@ func cachedBehindAStalledDisk(t *testing.T, e *Env) *osFile {
 	t.Helper()
 	f := limitedFile(t, e, t.TempDir())
 	if !supportsProbe(f.fd) {
-		t.Skip("the temporary directory is not on ext4, XFS or Btrfs")
+		thorough.Lacks(t, "the temporary directory is not on ext4, XFS or Btrfs")
 	}
 	f.disk.canProbe.Store(true)
 	if _, err := f.File.WriteAt(make([]byte, 1<<20), 0); err != nil { // not through f, which would count it as fresh
@@ -71,7 +71,7 @@ func probeDuringAppends(t *testing.T, dir string) {
 	const appendBytes, appends = 256 << 10, 256
 	f := limitedFile(t, New(Options{}), dir)
 	if !supportsProbe(f.fd) {
-		t.Skip("the directory is not on ext4, XFS or Btrfs")
+		thorough.Lacks(t, "the directory is not on ext4, XFS or Btrfs")
 	}
 	f.disk.canProbe.Store(true)
 	if _, err := f.WriteAt(make([]byte, 1<<20), 0); err != nil {

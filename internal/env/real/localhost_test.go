@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // Otherwise a client would evade a DENY for 127.0.0.1, and miss an ALLOW.
@@ -22,7 +23,7 @@ func TestClientsOfLocalhostHaveOneAddress(t *testing.T) {
 	_, port, _ := net.SplitHostPort(l.Addr())
 	client, err := net.Dial("tcp", "[::1]:"+port)
 	if err != nil {
-		t.Skipf("this machine has no IPv6 loopback: %v", err)
+		thorough.Lacks(t, "this machine has no IPv6 loopback: %v", err)
 	}
 	defer client.Close()
 	if peer := <-peers; !strings.HasPrefix(peer, "127.0.0.1:") {

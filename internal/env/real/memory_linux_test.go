@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func TestMemoryOutlivesItsUser(t *testing.T) {
@@ -25,7 +26,7 @@ func TestMemoryOutlivesItsUser(t *testing.T) {
 	}
 	m, err := e.OpenMemory(name, dir)
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip(err)
+		thorough.Lacks(t, "this machine has no usable /dev/shm: %v", err)
 	}
 	must(err)
 	for i := range int64(2) {

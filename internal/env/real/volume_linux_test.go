@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 // actAsForeignOwner makes the kernel treat the calling thread as it treats a user on a volume that
@@ -45,7 +47,7 @@ func TestFileIsCreatedOnAVolumeThatShowsAnotherOwner(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "meta.properties.tmp")
 	runtime.LockOSThread() // never unlocked, so the thread and its filter end with the test
 	if err := actAsForeignOwner(); err != nil {
-		t.Skipf("the kernel has no seccomp filters: %v", err)
+		thorough.Lacks(t, "the kernel has no seccomp filters: %v", err)
 	}
 	f, err := osFS{}.Open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {

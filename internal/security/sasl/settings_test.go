@@ -21,6 +21,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/security/jaas"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 func must[T any](value T, err error) T {
@@ -42,7 +43,7 @@ func tempFile(t *testing.T, content string) string {
 func TestPropertiesInJAASFile(t *testing.T) {
 	me, err := user.Current()
 	if err != nil {
-		t.Skip("the process has no user:", err)
+		thorough.Lacks(t, "the process has no user: %v", err)
 	}
 	t.Setenv("KAFKA_OPTS", "-Dgiven=x -Djava.security.auth.login.config="+tempFile(t,
 		`A { M required a="${user.name} ${user.home}${/}${given} ${{kept}}"; }; B { M required a="${unknown}"; };`))

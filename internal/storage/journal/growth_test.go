@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/structures/latency"
+	"github.com/ottla-io/ottla/test/support/thorough"
 )
 
 const (
@@ -240,7 +241,7 @@ func TestReplaySkipsOnlyHoles(t *testing.T) {
 	defer file.Close()
 	err = file.Punch(headerBytes+100<<10, headerBytes+3<<20)
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip("the file system makes no holes: ", err)
+		thorough.Lacks(t, "the file system makes no holes: %v", err)
 	}
 	f.must(err)
 	counted := &countedFile{File: file}
