@@ -103,7 +103,7 @@ func (w *world) send(listener, user string, req protocol.Request, version int16)
 	return resp
 }
 
-// must repeats a request of the super user until its response has no error.
+// must sends a request of the super user. Like a client, it repeats the request only after a retriable error.
 func (w *world) must(req protocol.Request, version int16) (resp protocol.Response) {
 	eventually(w.t, fmt.Sprintf("%T", req), func() (err error) {
 		resp = w.send("broker", "admin", req, version)
@@ -112,6 +112,9 @@ func (w *world) must(req protocol.Request, version int16) (resp protocol.Respons
 				err = kerr.FromCode(int16(n))
 			}
 		})
+		if err != nil && !kerr.Retriable(err) {
+			w.t.Fatalf("%T: %v", req, err)
+		}
 		return err
 	})
 	return resp

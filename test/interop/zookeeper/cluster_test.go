@@ -129,7 +129,7 @@ func fails(t *testing.T, text string, args ...string) string {
 	return out
 }
 
-// shows waits until one of Ottla's tools succeeds and prints a text.
+// shows waits until one of Ottla's tools succeeds and prints a text. The command must change nothing.
 func shows(t *testing.T, text string, args ...string) (out string) {
 	t.Helper()
 	eventually(t, strings.Join(args, " "), func() (err error) {

@@ -249,14 +249,11 @@ func (c *cluster) goBack() {
 	reassign("1", "1")
 	c.spareBroker.stop()
 	c.controller.runOttla()
-	// A broker that learns of the new epoch before the response forwards the request again, so the controller's log decides.
-	eventually(t, "unregister broker 2", func() error {
-		out, _ := servertest.Ottla(t, "cluster", "unregister", "--bootstrap-server", c.broker.Bootstrap, "--id", "2")
-		if !strings.Contains(c.controller.Log(), "Unregistered broker (broker=2") {
-			return errors.New(out)
-		}
-		return nil
-	})
+	shows(t, "LeaderId", c.at("metadata-quorum describe --status")...) // the broker reaches the new controller
+	tool(t, "cluster", "unregister", "--bootstrap-server", c.broker.Bootstrap, "--id", "2")
+	if log := c.controller.Log(); !strings.Contains(log, "Unregistered broker (broker=2") {
+		t.Errorf("the controller has not unregistered broker 2:\n%s", log)
+	}
 }
 
 func (c *cluster) upgradeFeatures() {
@@ -291,8 +288,11 @@ func (c *cluster) makeQuorumDynamic() {
 	c.configureBroker("current", "process.roles=broker", c.dynamicQuorum(), kraftACLs)
 	c.broker.runOttla()
 	n.runOttla()
-	shows(t, "Added", c.at("metadata-quorum --command-config "+n.Properties+" add-controller")...)
-	shows(t, "Unregistered", c.at("metadata-quorum remove-controller --unregister --controller-id 102 --controller-directory-id="+n.DirectoryID(t))...)
+	shows(t, n.DirectoryID(t), c.at("metadata-quorum describe --status")...) // as an observer
+	tool(t, c.at("metadata-quorum --command-config "+n.Properties+" add-controller")...)
+	if out := tool(t, c.at("metadata-quorum remove-controller --unregister --controller-id 102 --controller-directory-id="+n.DirectoryID(t))...); !strings.Contains(out, "Unregistered") {
+		t.Errorf("the controller's registration remains:\n%s", out)
+	}
 	n.stop()
 	c.verify()
 }

@@ -1,7 +1,7 @@
 // Package foreign decides whether a failed test of Kafka's or of a client's counts against this
 // build. Many of those tests have races of their own, so it repeats a failed test on this build and
 // on the previous release, and compares how often each fails. test/conformance and
-// test/clientsuites call it, and run the tests. It never excuses a crash, or a lost or wrong record.
+// test/clientsuites call it, and run the tests. It never excuses a crash, or a lost or wrong record that they report.
 package foreign
 
 import (
