@@ -152,7 +152,11 @@ func (s schedule) consume(ctx context.Context) ([]time.Duration, error) {
 	counted := s.recordsIn(s.Window)
 	latencies := make([]time.Duration, 0, counted)
 	for len(latencies) < counted && ctx.Err() == nil {
-		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+		fetches := consumer.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return nil, err
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
 			if i := int(binary.BigEndian.Uint32(r.Key)); i >= s.recordsIn(s.LeadIn) {
 				latencies = append(latencies, time.Since(s.due(i)))
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,12 @@ import (
 const keyedTopic = "keyed"
 
 func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error {
-	return errors.Join(c.reportLoad(ctx, s, keyed.Heavy, 1, out), c.reportLoad(ctx, s, keyed.Light, 1, out))
+	heavy := c.reportLoad(ctx, s, keyed.Heavy, 1, out)
+	light := c.reportLoad(ctx, s, keyed.Light, 1, out)
+	if errors.Is(heavy, keyed.ErrOverloaded) { // it must not hide another error
+		return cmp.Or(light, heavy)
+	}
+	return cmp.Or(heavy, light)
 }
 
 func (c *cluster) fanOut(ctx context.Context, s size, out *beside.Figures) error {
