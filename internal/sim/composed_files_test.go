@@ -131,6 +131,7 @@ func (r *composedRun) killAllAndCutLog(m *Member, l *partitionLedger) {
 	data, err := m.Machine.Disk().ReadFile(name)
 	r.Fail(errors.Join(err, m.Machine.Disk().WriteFile(name, data[:r.Crashes.IntN(len(data)+1)], 0o644)))
 	l.harmed[m] = true
+	r.cutLogs = append(r.cutLogs, m)
 	r.excuseDestroyed()
 }
 
