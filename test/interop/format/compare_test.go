@@ -224,6 +224,8 @@ var (
 	secrets    = regexp.MustCompile(`(salt|storedKey|serverKey)=\[[^]]*\]`)
 	formatted  = regexp.MustCompile(`(?m)(^Formatting .*\n)+`)
 	loadError  = regexp.MustCompile(`(Error loading \S+:).*`) // the cause is in each tool's own words
+	// givenTwice is a warning that only Ottla prints. docs/compatibility.md has that difference.
+	givenTwice = regexp.MustCompile(`Warning: setting "[^"]+" is given twice, and its last value counts\.`)
 )
 
 // tell notes an answer without what must differ, what is only Java's, and the layout of the help.
@@ -242,7 +244,7 @@ func (s *story) tell(line string, a answer) {
 		return regexp.MustCompile(`\n+`).ReplaceAllString(text, "\n")
 	}
 	err := "" // the wording of an error is each tool's own
-	if strings.TrimSpace(a.err) != "" {
+	if strings.TrimSpace(givenTwice.ReplaceAllString(a.err, "")) != "" {
 		err = "an error message\n"
 	}
 	fmt.Fprintf(&s.text, "> %s\n%s%s[%d]\n%s", line, clean(a.out), err, a.code, s.files())
