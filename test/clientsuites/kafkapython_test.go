@@ -23,7 +23,8 @@ func kafkaPython(b *bed) runner {
 
 func (b *bed) pytest(pattern string) results {
 	report := filepath.Join(b.logs, "report.xml")
-	cmd := b.command("venv/bin/python", "-m", "pytest", "-p", "no:cacheprovider", "--junit-xml="+report, "-k", pattern, "test/integration")
+	// With the suite's own method, a test that hangs would end pytest without a report.
+	cmd := b.command("venv/bin/python", "-m", "pytest", "-p", "no:cacheprovider", "--timeout-method=signal", "--junit-xml="+report, "-k", pattern, "test/integration")
 	return b.record("suite", cmd, func(out string) results {
 		text, err := os.ReadFile(report)
 		if err != nil {
