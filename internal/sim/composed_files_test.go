@@ -124,14 +124,14 @@ func (r *composedRun) killAllAndCutLog(m *Member, l *partitionLedger) {
 		member.Machine.Kill()
 	}
 	segments := l.currentSegments(m)
-	if len(segments) == 0 || slices.Contains(r.plan.layout.Settings, recipe[1]) { // a journal would restore them
+	hasJournal := slices.Contains(r.plan.layout.Settings, recipe[1]) || r.Layout.Fsyncs != (Fsyncs{})
+	if len(segments) == 0 || hasJournal { // a journal would restore them, or report that it cannot
 		return
 	}
 	name := segments[len(segments)-1]
 	data, err := m.Machine.Disk().ReadFile(name)
 	r.Fail(errors.Join(err, m.Machine.Disk().WriteFile(name, data[:r.Crashes.IntN(len(data)+1)], 0o644)))
 	l.harmed[m] = true
-	r.cutLogs = append(r.cutLogs, m)
 	r.excuseDestroyed()
 }
 
