@@ -15,7 +15,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   checks:
-    # The steps of .ci/release but vm and kubernetes, which each emulate a machine, and search, which runs every night.
+    # The steps of .ci/release but vm, kubernetes and kubepower, which each build a machine, and search, which runs every night.
     strategy:
       fail-fast: false
       matrix:

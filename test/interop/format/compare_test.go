@@ -225,7 +225,7 @@ var (
 	formatted  = regexp.MustCompile(`(?m)(^Formatting .*\n)+`)
 	loadError  = regexp.MustCompile(`(Error loading \S+:).*`) // the cause is in each tool's own words
 	// givenTwice is a warning that only Ottla prints. docs/compatibility.md has that difference.
-	givenTwice = regexp.MustCompile(`Warning: setting "[^"]+" is given twice, and its last value counts\.`)
+	givenTwice = regexp.MustCompile(`Warning: setting "transaction\.version" is given twice, and its last value counts\.`)
 )
 
 // tell notes an answer without what must differ, what is only Java's, and the layout of the help.
