@@ -78,6 +78,9 @@ func execute(newContext contextFor, args []string, stdin io.Reader, stdout, stde
 		return 1
 	}
 	root := newRoot(s)
+	if asksForCompletion(rest) {
+		prepareCompletion(root)
+	}
 	cmd, toolArgs, err := root.Find(rest)
 	if err == nil && cmd == root && len(toolArgs) > 0 && !strings.HasPrefix(toolArgs[0], "-") && !strings.HasPrefix(toolArgs[0], "__") {
 		return command.Report(s, root, command.UnknownCommand(root, toolArgs[0])) // before its flags are looked at

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -23,6 +24,27 @@ var shellSafe = regexp.MustCompile(`^[\pL\pN_.][\pL\pN_.@+/-]*$`)
 
 // lister returns the names that it could get.
 type lister func(ctx context.Context, client *admin.Client) []string
+
+// asksForCompletion reports whether the arguments come from a shell's completion script.
+func asksForCompletion(args []string) bool {
+	return len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd)
+}
+
+// prepareCompletion registers the completions of a command and of its subcommands. Cobra keeps them, and with them all
+// commands, until the process ends, so a process that runs many command lines must not call it for each.
+func prepareCompletion(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		prepareCompletion(sub)
+	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if values, ok := f.Annotations[command.CompletionsKey]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+		}
+	})
+	if contactsCluster(cmd) {
+		completeNames(cmd)
+	}
+}
 
 func completeNames(cmd *cobra.Command) {
 	// The registration fails for a command without the flag.

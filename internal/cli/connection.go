@@ -10,18 +10,17 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 )
 
-// prepareConnection gives each command that contacts a cluster its variables and its completions.
+// prepareConnection gives each command that contacts a cluster its variables.
 func prepareConnection(s *command.Streams, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		prepareConnection(s, sub)
 	}
-	if cmd.Flag("bootstrap-server") == nil || cmd.RunE == nil {
+	if !contactsCluster(cmd) {
 		return
 	}
 	if !s.AsKafka {
 		nameVariable(cmd, "bootstrap-server", admin.BootstrapVariable)
 		nameVariable(cmd, "command-config", admin.ConfigVariable)
-		completeNames(cmd)
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -35,6 +34,10 @@ func prepareConnection(s *command.Streams, cmd *cobra.Command) {
 		}
 		return run(cmd, args)
 	}
+}
+
+func contactsCluster(cmd *cobra.Command) bool {
+	return cmd.Flag("bootstrap-server") != nil && cmd.RunE != nil
 }
 
 // nameVariable adds a variable to the help of its flag, which subcommands can share.

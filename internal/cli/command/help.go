@@ -115,9 +115,12 @@ func valueName(f *pflag.Flag) string {
 	return f.Value.Type()
 }
 
+// CompletionsKey marks a flag with the values that a shell offers for it.
+const CompletionsKey = "completions"
+
 // CompleteWith completes the value of a flag.
 func CompleteWith(cmd *cobra.Command, flag string, values ...cobra.Completion) {
-	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	annotateFlag(cmd, flag, CompletionsKey, values...)
 }
 
 // writeFlags writes one flag per line, its text beside it or, where the flag is long, below.

@@ -94,8 +94,8 @@ func Annotate(cmd *cobra.Command, key, value string) {
 	cmd.Annotations[key] = value
 }
 
-func annotateFlag(cmd *cobra.Command, name, key, value string) {
-	if err := cmd.Flags().SetAnnotation(name, key, []string{value}); err != nil {
+func annotateFlag(cmd *cobra.Command, name, key string, values ...string) {
+	if err := cmd.Flags().SetAnnotation(name, key, values); err != nil {
 		panic(err) // the command lacks the flag, which any test of the command shows
 	}
 }
