@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -274,10 +275,16 @@ func TestTheUnitIsThePackages(t *testing.T) {
 
 func TestTheCostOfFsyncsIsTheManuals(t *testing.T) {
 	comment := strings.ReplaceAll(read(t, "templates/"+settingsFile), "\n# ", " ")
-	for partitions, words := range map[string]string{"1": "one partition", "100": "a hundred"} {
-		_, row, _ := strings.Cut(read(t, "../../../docs/performance.md"), "\n| 2 ms | "+partitions+" | ")
-		cells := strings.Split(strings.ReplaceAll(row, " |\n", " | "), " | ")
-		if want := cells[4] + " MB/s to " + words + " instead of " + cells[2]; !strings.Contains(comment, want) {
+	manual := read(t, "../../../docs/performance.md")
+	for _, row := range []string{
+		`Large writes, MB/s \| ([\d.]+) .*\| ([\d.]+) [^|]*\|\n`,
+		`with its default, the figures are ([\d.]+) / [\d.]+ / [\d.]+ / (\d+(?:\.\d+)?)`,
+	} {
+		rates := regexp.MustCompile(row).FindStringSubmatch(manual)
+		if rates == nil {
+			t.Fatalf("the manual lacks %s", row)
+		}
+		if want := " " + rates[1] + " MB/s instead of " + rates[2]; !strings.Contains(comment, want) {
 			t.Errorf("the comment lacks %q", want)
 		}
 	}
