@@ -125,7 +125,7 @@ func (r rehearsal) pypi(t *testing.T) {
 }
 
 func (r rehearsal) npm(t *testing.T) {
-	r.owner.shell(`for file in "$DIST"/*.tgz; do publint run --strict "$file"; done`)
+	r.owner.shell(`for file in "$DIST"/*.tgz; do [ "${file##*/}" = ` + host.chartName() + ` ] || publint run --strict "$file"; done`)
 	r.owner.write("verdaccio.yaml", verdaccioConfig)
 	address := r.startServer(t, "verdaccio --config verdaccio.yaml --listen 127.0.0.1:$PORT")
 	r.owner.write(".npmrc", "//"+address+"/:_authToken=owner\n")
