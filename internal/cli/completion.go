@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -36,11 +35,7 @@ func prepareCompletion(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		prepareCompletion(sub)
 	}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if values, ok := f.Annotations[command.CompletionsKey]; ok {
-			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
-		}
-	})
+	command.RegisterCompletions(cmd)
 	if contactsCluster(cmd) {
 		completeNames(cmd)
 	}

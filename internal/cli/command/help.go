@@ -115,12 +115,21 @@ func valueName(f *pflag.Flag) string {
 	return f.Value.Type()
 }
 
-// CompletionsKey marks a flag with the values that a shell offers for it.
-const CompletionsKey = "completions"
+// completionsKey marks a flag with the values that a shell offers for it.
+const completionsKey = "completions"
 
 // CompleteWith completes the value of a flag.
 func CompleteWith(cmd *cobra.Command, flag string, values ...cobra.Completion) {
-	annotateFlag(cmd, flag, CompletionsKey, values...)
+	annotateFlag(cmd, flag, completionsKey, values...)
+}
+
+// RegisterCompletions gives Cobra the values that CompleteWith has named for a command's flags.
+func RegisterCompletions(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if values, ok := f.Annotations[completionsKey]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+		}
+	})
 }
 
 // writeFlags writes one flag per line, its text beside it or, where the flag is long, below.
