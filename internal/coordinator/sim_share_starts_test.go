@@ -33,13 +33,21 @@ func (r shareRun) createJobsOn(replicas ...int32) {
 
 func (r shareRun) createJobs() { r.createJobsOn(1, 2, 3) }
 
+func (r shareRun) otherThanCoordinator() *Member {
+	return r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return m != r.LeaderOf(group.OffsetsTopic) })]
+}
+
 func (r shareRun) setGroupConfig(key, value string) {
-	resp, err := r.Request(r.Broker(1), &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+	r.setGroupConfigAt(r.Broker(1), key, value)
+	r.RunFor(time.Second)
+}
+
+func (r shareRun) setGroupConfigAt(broker *Member, key, value string) {
+	resp, err := r.Request(broker, &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
 		ResourceType: groupConfig, ResourceName: ShareGroupID, Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: key, Value: &value}},
 	}}}, 1)
 	r.Must(err)
 	r.Must(kerr.FromCode(resp.(*protocol.IncrementalAlterConfigsResponse).Responses[0].ErrorCode))
-	r.RunFor(time.Second)
 }
 
 // subscriber is the part of a member that talks to the group coordinator.
@@ -175,7 +183,7 @@ func TestAStableShareGroupSkipsNothingThatIsWrittenLater(t *testing.T) {
 // The member joins although the partition has no leader. Its group is Stable once it knows the end offset.
 func TestAShareGroupIsNotStableWithoutAnEndOffset(t *testing.T) {
 	playNewGroup(t, func(r shareRun) {
-		leader := r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return m != r.LeaderOf(group.OffsetsTopic) })]
+		leader := r.otherThanCoordinator()
 		r.createJobsOn(leader.ID)
 		r.produce(100)
 		r.Must(r.Shutdown(leader))
@@ -197,5 +205,33 @@ func TestAFoundEndOffsetIsNoAdministratorsOffset(t *testing.T) {
 		r.subscribe("a").fetcher()
 		state := r.storedState()
 		r.Expect(state.StartOffset == 100 && !state.Untouched, "the stored state is %+v", state)
+	})
+}
+
+// An application that sets the strategy and subscribes at once can be faster than the coordinator's metadata.
+func TestAResetSettingAppliesAlthoughTheCoordinatorHasNotSeenItYet(t *testing.T) {
+	for _, strategy := range []string{"earliest", "by_duration:PT1H"} {
+		playNewGroup(t, func(r shareRun) {
+			r.createJobs()
+			r.produce(100)
+			r.LeaderOf(group.OffsetsTopic).Machine.SlowDownQueue("metadata-loader", 200*time.Millisecond)
+			r.setGroupConfigAt(r.otherThanCoordinator(), "share.auto.offset.reset", strategy)
+			r.subscribe("a").fetcher().acquires(0, 99, 1)
+		})
+	}
+}
+
+func TestAShareGroupStartsWithoutAController(t *testing.T) {
+	playNewGroup(t, func(r shareRun) {
+		r.Must(r.CreateTopic(share.StateTopic, 1, 3))
+		r.createJobs()
+		r.produce(100)
+		r.RunFor(time.Second)
+		for _, controller := range r.Controllers() {
+			r.Kill(controller)
+		}
+		s := r.subscribe("a")
+		r.produce(10)
+		s.fetcher().acquires(100, 109, 1)
 	})
 }

@@ -75,6 +75,9 @@ func (h *Host) Setting(groupID string, s membership.Setting) string {
 	return strings.TrimSpace(value)
 }
 
+// WhenMetadataIsCurrent calls done when the broker has caught up with the controller, or has waited long enough.
+func (h *Host) WhenMetadataIsCurrent(done func()) { h.whenCurrent(done) }
+
 // OffsetsPartition returns the partition in which a group commits its offsets.
 func (h *Host) OffsetsPartition(groupID string) txn.Partition {
 	n := cmp.Or(h.PartitionCount(group.OffsetsTopic), int32(h.cfg.Int("offsets.topic.num.partitions")))

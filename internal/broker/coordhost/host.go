@@ -45,6 +45,8 @@ type Deps struct {
 	// WriteTxnMarkers is the broker's handler for that API. The Host calls it directly, without a
 	// connection, for markers to this broker's own partitions.
 	WriteTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
+	// WhenMetadataIsCurrent implements the method of that name in sharegroup.Host.
+	WhenMetadataIsCurrent func(done func())
 	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
 	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
@@ -64,6 +66,7 @@ type Host struct {
 	controller      channel.Sender
 	autoCreator     *topics.AutoCreator
 	writeTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
+	whenCurrent     func(done func())
 	requestTimeout  time.Duration // request.timeout.ms
 	producerBudget  *budget.Budget
 
@@ -84,6 +87,7 @@ func (h *Host) Bind(d Deps) {
 	h.env, h.cfg, h.id, h.image = d.Env, d.Config, d.Config.NodeID, d.Image
 	h.replicas, h.groups, h.controller, h.autoCreator = d.Replicas, d.Groups, d.Controller, d.AutoCreator
 	h.writeTxnMarkers, h.producerBudget = d.WriteTxnMarkers, d.ProducerBudget
+	h.whenCurrent = d.WhenMetadataIsCurrent
 	h.requestTimeout = h.cfg.Duration("request.timeout.ms")
 	h.peers = peers{dialer: d.PeerDialer, clients: make(map[peerKey]*rpc.Client), concurrent: make(map[int32]bool)}
 	h.producerIDs = producerIDs{env: d.Env, controller: d.Controller, brokerID: h.id, brokerEpoch: d.BrokerEpoch}

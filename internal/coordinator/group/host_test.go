@@ -47,6 +47,8 @@ func (h testHost) MayDescribe(_ *rpc.Context, topic string) bool { return topic 
 
 func (h testHost) IsCopy(uuid.UUID) bool { return false }
 
+func (h testHost) WhenMetadataIsCurrent(done func()) { done() }
+
 func (h testHost) EndOffset(_ string, _ int32, done func(int64, error)) { done(0, nil) }
 
 func (h testHost) Setting(_ string, s membership.Setting) string {

@@ -36,6 +36,8 @@ type Host interface {
 	share.Store
 	// EndOffset asks a partition's leader for its high watermark.
 	EndOffset(topic string, partition int32, done func(int64, error))
+	// WhenMetadataIsCurrent calls done when the broker has applied all that the controller has committed so far, or after a second.
+	WhenMetadataIsCurrent(done func())
 	// IsCopy reports whether a mirror or a restore has created a topic.
 	IsCopy(topic uuid.UUID) bool
 }

@@ -50,16 +50,21 @@ func (g *Group) chooseStarts(topics []string) []coordinator.Record {
 
 // firstStart returns where the group starts in a topic that it has not read before.
 func (g *Group) firstStart(topic membership.Topic, isYoungerThanSubscription bool) int64 {
-	strategy := g.Cluster.Setting(g.ID, offsetReset)
 	switch {
-	case strategy != "" && !strings.EqualFold(strategy, "latest"):
+	case g.leavesStartToLeaders():
 		return share.NoOffset
 	case isYoungerThanSubscription && g.host.IsCopy(topic.ID): // its records can be older than the topic
 		return share.NoOffset
-	case isYoungerThanSubscription && strategy == "":
+	case isYoungerThanSubscription && g.Cluster.Setting(g.ID, offsetReset) == "":
 		return 0
 	}
 	return atEnd
+}
+
+// leavesStartToLeaders reports whether the group starts before the end, at an offset that each leader finds at the first fetch.
+func (g *Group) leavesStartToLeaders() bool {
+	strategy := g.Cluster.Setting(g.ID, offsetReset)
+	return strategy != "" && !strings.EqualFold(strategy, "latest")
 }
 
 // unready returns the subscribed partitions that wait for their state: those with a start offset, and
