@@ -82,7 +82,11 @@ func (g *Group) confirmEnds() {
 	g.host.WhenMetadataIsCurrent(func() {
 		g.Shard.Post("metadata is current", func() {
 			g.ends.awaitsMetadata = false
-			if err := g.storeEnds(ends); err == nil && len(g.ends.asked) == 0 { // else the timer goes on
+			if err := g.storeEnds(ends); err != nil { // the timer tries again
+				g.resumeJoins()
+				return
+			}
+			if len(g.ends.asked) == 0 {
 				g.confirmEnds() // those that have arrived meanwhile
 			}
 		})
@@ -120,10 +124,10 @@ func (g *Group) resumeJoins() {
 	g.ends.waiters = nil
 }
 
-// Finish calls done when the leaders have told their end offsets, or have had lookupPatience to do so,
+// Finish calls done when the end offsets are stored, or lookupPatience has passed,
 // and all records are committed. So a member that has joined normally finds its group Stable.
 func (g *Group) Finish(done func(error)) {
-	if len(g.ends.asked)+len(g.ends.found) == 0 {
+	if len(g.ends.asked) == 0 && !g.ends.awaitsMetadata {
 		g.Shard.WhenCommitted(done)
 		return
 	}
