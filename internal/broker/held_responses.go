@@ -9,11 +9,11 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// maxMetadataWait bounds how long the response to a forwarded request waits for the broker's own
+// maxMetadataWait bounds how long a response, such as that to a forwarded request, waits for the broker's own
 // metadata. It is twice the time for which a quorum leader may park the broker's Fetch.
 const maxMetadataWait = time.Second
 
-// heldResponses are the controller's responses to changes that the broker has not applied yet.
+// heldResponses are responses that wait until the broker has applied a change of the controller's.
 type heldResponses struct {
 	env env.Env
 

@@ -37,6 +37,7 @@ type Host interface {
 	// EndOffset asks a partition's leader for its high watermark.
 	EndOffset(topic string, partition int32, done func(int64, error))
 	// WhenMetadataIsCurrent calls done when the broker has applied all that the controller has committed so far, or after a second.
+	// If the controller refuses to tell, it does not wait.
 	WhenMetadataIsCurrent(done func())
 	// IsCopy reports whether a mirror or a restore has created a topic.
 	IsCopy(topic uuid.UUID) bool
