@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/test/support/foreign"
 )
@@ -127,6 +129,20 @@ func (b *bed) launch(members []beside.Member, settings ...string) {
 	if err := b.cluster.Launch(b.t.Context(), members...); err != nil {
 		b.t.Fatalf("start the cluster: %v (%s)", err, b.cluster.State())
 	}
+}
+
+// awaitCoordinators makes the cluster create __consumer_offsets, and returns when the brokers serve groups.
+func (b *bed) awaitCoordinators() {
+	client, err := b.cluster.Client()
+	b.must(err)
+	defer client.Close()
+	var groups []string
+	for i := range 50 { // enough for each broker to coordinate some
+		groups = append(groups, fmt.Sprint("unused-", i))
+	}
+	b.must(beside.Retry(b.t.Context(), 50*time.Millisecond, func() error {
+		return kadm.NewClient(client).FetchManyOffsets(b.t.Context(), groups...).Error()
+	}))
 }
 
 // commandWithin ends a command that hangs, while there is time to report it.

@@ -36,6 +36,7 @@ func librdkafka(protocol string) func(*bed) runner {
 			"connections.max.reauth.ms=20000", // 0142 gives tokens half of it, and renews none while a share member waits 5 s for its assignment
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true",
 			"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")...)
+		b.awaitCoordinators() // 0113 fails if its consumer meets NOT_COORDINATOR, as it does on a new cluster of Kafka too
 		b.env = append(b.env, "BROKERS="+plainBootstrap, "TEST_CONSUMER_GROUP_PROTOCOL="+protocol,
 			"LD_LIBRARY_PATH="+b.sources+"/src:"+b.sources+"/src-cpp")
 		return func(pattern string) results {
