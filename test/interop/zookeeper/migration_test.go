@@ -247,6 +247,8 @@ func (c *cluster) goBack() {
 	}
 	reassign("1,2", "1,2")
 	reassign("1", "1")
+	// Unlike Ottla's controller, Kafka's takes no value from the brokers' files.
+	fails(t, "would lower min.insync.replicas on broker 1 from 2 to 1", c.at("features upgrade --release-version 4.4")...)
 	c.spareBroker.stop()
 	c.controller.runOttla()
 	shows(t, "LeaderId", c.at("metadata-quorum describe --status")...) // the broker reaches the new controller
@@ -258,7 +260,6 @@ func (c *cluster) goBack() {
 
 func (c *cluster) upgradeFeatures() {
 	t, upgrade := c.t, c.at("features upgrade --release-version 4.4")
-	fails(t, "would lower min.insync.replicas on broker 1 from 2 to 1", upgrade...)
 	tool(t, c.at("configs --alter --entity-type brokers --entity-default --add-config min.insync.replicas=2")...)
 	shows(t, "min.insync.replicas=2", c.at("configs --describe --entity-type brokers --entity-default")...)
 	fails(t, "controller 102", upgrade...)
