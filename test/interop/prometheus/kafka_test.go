@@ -72,8 +72,29 @@ func startMeasured(t *testing.T, isKafka bool) *measured {
 	m.tool("topics --create --topic small --replica-assignment 1,1 --config max.message.bytes=1000")
 	m.tool("topics --create --topic copied --replica-assignment 1:2")
 	m.tool("topics --create --topic remote --replica-assignment 2")
-	shop.Eventually(t, func() error { return m.produce("copied", -1, 10, 10_000) })
+	writes := 0.0
+	shop.Eventually(t, func() error {
+		writes++
+		return m.produce("copied", -1, 10, 10_000)
+	})
+	m.awaitCounted(writes)
 	return m
+}
+
+var phases = []string{"total", "local", "remote", "responsequeue", "responsesend"}
+
+// awaitCounted waits until the counters have the first writes, the last of which has succeeded. A request counts after its response has been sent.
+func (m *measured) awaitCounted(writes float64) {
+	m.await(requestMetrics + "errors_total NONE Produce")
+	shop.Eventually(m.t, func() error {
+		now := m.scrape()
+		for _, phase := range phases {
+			if got := now[requestMetrics+phase+"timems_count Produce"]; got != writes {
+				return fmt.Errorf("the phase %s has counted %v of %v writes", phase, got, writes)
+			}
+		}
+		return nil
+	})
 }
 
 // newClient sends requests in versions that name topics, and never repeats one.
@@ -230,7 +251,7 @@ func (m *measured) counters() (added, times samples) {
 		}
 	}
 	for _, request := range []string{"Produce", "FetchConsumer"} {
-		for _, phase := range []string{"total", "local", "remote", "responsequeue", "responsesend"} {
+		for _, phase := range phases {
 			sum := func(s samples) float64 {
 				name := requestMetrics + phase + "timems"
 				return s[name+"_sum "+request] + s[name+"_mean "+request]*s[name+"_count "+request] // Ottla has the first, Kafka the second
