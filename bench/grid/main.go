@@ -125,9 +125,21 @@ func exitOn(err error) {
 	}
 }
 
-// downloadModules fetches what the builds of Ottla and of the clients need, because the namespaces have no network.
+// downloadModules fetches what this run's builds need, because the namespaces have no network.
+// A run that builds nothing needs neither Go nor a checkout.
 func downloadModules() error {
-	for _, module := range []string{".", "test/interop/clients"} {
+	ops, err := pickOperations()
+	if err != nil {
+		return err
+	}
+	var modules []string
+	if *ottlaPath == "" {
+		modules = append(modules, ".")
+	}
+	if slices.ContainsFunc(ops, func(o operation) bool { return o.name == string(clients.Sarama) }) {
+		modules = append(modules, "test/interop/clients")
+	}
+	for _, module := range modules {
 		if output, err := exec.Command("go", "-C", module, "mod", "download").CombinedOutput(); err != nil {
 			return fmt.Errorf("download the modules of %s: %w (run this in the root of the checkout)\n%s", module, err, output)
 		}
@@ -135,9 +147,13 @@ func downloadModules() error {
 	return nil
 }
 
+func pickOperations() ([]operation, error) {
+	return pick(operations, *opNames, func(o operation) string { return o.name })
+}
+
 func run() error {
 	rows, errRows := pick(troubles, *rowNames, func(t trouble) string { return t.name })
-	ops, errOps := pick(operations, *opNames, func(o operation) string { return o.name })
+	ops, errOps := pickOperations()
 	accepted, errAccepted := parseAccepted(acceptedText)
 	if err := errors.Join(errRows, errOps, errAccepted); err != nil {
 		return err
