@@ -18,10 +18,10 @@ import (
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
-// ProducerPerformance reports its rate once a second. The first reports show its own JVM warming up.
+// ProducerPerformance reports its rate once a second. Its own JVM warms up for about 20 s on two cores.
 const (
-	coldReports    = 4
-	countedReports = 3
+	coldReports    = 20
+	countedReports = 5
 )
 
 // flushLoad is a run of Kafka's ProducerPerformance, with records of 1,000 bytes and the Java
