@@ -17,6 +17,7 @@ func java(t *testing.T, class string) string {
 
 // TestInitWithOtherClients writes and reads with Kafka's Java client and with librdkafka, from the files of ottla users add.
 func TestInitWithOtherClients(t *testing.T) {
+	t.Parallel()
 	n := newNetwork(t, 3)
 	n.firstDay()
 	const shop = " --bootstrap-server kafka-1:9094 --command-config shop.properties --topic shop.orders"
@@ -34,6 +35,7 @@ func TestInitWithOtherClients(t *testing.T) {
 
 // TestKafkaRunsFromInitsFiles lets the founder ask two of Kafka's controllers, and then starts Kafka on its directory too.
 func TestKafkaRunsFromInitsFiles(t *testing.T) {
+	t.Parallel()
 	n := newNetwork(t, 3)
 	n.admin(n.block("Write the files", 0))
 	startKafka := func(host string) {

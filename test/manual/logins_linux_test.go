@@ -23,6 +23,7 @@ func (n *network) compile(files ...string) (java string) {
 }
 
 func TestLoginOfStreams(t *testing.T) {
+	t.Parallel()
 	for _, protocol := range []string{"classic", "streams"} {
 		t.Run(protocol, func(t *testing.T) {
 			n := newNetwork(t, 3)
@@ -40,6 +41,7 @@ func TestLoginOfStreams(t *testing.T) {
 
 // TestLoginOfConnect runs an exactly-once source that creates its topic, and a sink.
 func TestLoginOfConnect(t *testing.T) {
+	t.Parallel()
 	const heading = "Kafka Connect"
 	n := newNetwork(t, 3)
 	n.firstDay()
@@ -75,6 +77,7 @@ transforms.route.replacement=cdc.lines`)
 
 // TestLoginOfARegistry uses the topic and the groups as Karapace does, with librdkafka and the file in JSON.
 func TestLoginOfARegistry(t *testing.T) {
+	t.Parallel()
 	n := newDevelopersCluster(t)
 	n.follow("A schema registry", 0)
 	n.admin(fmt.Sprintf(`PYTHONPATH=%q python3 - <<'END'

@@ -59,6 +59,7 @@ func (q queueCluster) run(script string) (kill func()) {
 }
 
 func TestPageOnQueues(t *testing.T) {
+	t.Parallel()
 	q := newQueueCluster(t)
 	q.writeWorkers()
 	const awaitLetters = asTeam + "[ $(ottla share-groups --dropped --group shop.mailers | wc -l) = %d ]"
@@ -83,6 +84,7 @@ func TestPageOnQueues(t *testing.T) {
 // TestAQueueLosesNoJob gives 100,000 jobs to workers that fail, close and are killed, through an outage of their database, a
 // rolling restart and a power cut. It reads and sends the dropped jobs with the team's own login.
 func TestAQueueLosesNoJob(t *testing.T) {
+	t.Parallel()
 	q := newQueueCluster(t)
 	q.writeWorkers(
 		"Files.writeString(", "if (Math.random() < 0.0001) return; if (Math.random() < 0.02) throw new Exception(); Files.writeString(",
