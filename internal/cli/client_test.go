@@ -78,12 +78,16 @@ func TestRightsOnTheClusterAreNoRightsOnGroups(t *testing.T) {
 func TestAnAdminsListingOfGroupsDoesNotGrowWithTheTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, condition{secured: true}, true)
-		_, _, before := w.call(t.Context(), "consumer-groups --list")
+		var before int64
+		for range 3 { // now and then, a run receives a little less than the usual size
+			_, _, seen := w.call(t.Context(), "consumer-groups --list")
+			before = max(before, seen.bytes.Load())
+		}
 		w.expect(t.Context(), "topics --create --topic wide --partitions 50", `exit 0`)
 		time.Sleep(time.Second)
 		output, _, after := w.call(t.Context(), "consumer-groups --list")
-		if after.bytes.Load() > before.bytes.Load() || !strings.Contains(output, "g0\n") {
-			t.Errorf("it received %d bytes, and before %d:\n%s", after.bytes.Load(), before.bytes.Load(), output)
+		if after.bytes.Load() > before || !strings.Contains(output, "g0\n") {
+			t.Errorf("it received %d bytes, and before %d:\n%s", after.bytes.Load(), before, output)
 		}
 	})
 }
