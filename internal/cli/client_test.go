@@ -78,16 +78,19 @@ func TestRightsOnTheClusterAreNoRightsOnGroups(t *testing.T) {
 func TestAnAdminsListingOfGroupsDoesNotGrowWithTheTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, condition{secured: true}, true)
-		var before int64
-		for range 3 { // now and then, a run receives a little less than the usual size
-			_, _, seen := w.call(t.Context(), "consumer-groups --list")
-			before = max(before, seen.bytes.Load())
+		list := func() (string, int64) {
+			output, _, seen := w.call(t.Context(), "consumer-groups --list")
+			synctest.Wait() // the relay counts a response after the command has read it
+			return output, seen.bytes.Load()
 		}
-		w.expect(t.Context(), "topics --create --topic wide --partitions 50", `exit 0`)
+		_, before := list()
+		// The client skips its Metadata request for the brokers alone if a concurrent one was served first. The new
+		// topic's name and its partitions each take more bytes than that response.
+		const brokersAlone = 159
+		w.expect(t.Context(), "topics --create --partitions 200 --topic "+strings.Repeat("w", 249), `exit 0`)
 		time.Sleep(time.Second)
-		output, _, after := w.call(t.Context(), "consumer-groups --list")
-		if after.bytes.Load() > before || !strings.Contains(output, "g0\n") {
-			t.Errorf("it received %d bytes, and before %d:\n%s", after.bytes.Load(), before, output)
+		if output, after := list(); after > before+brokersAlone || !strings.Contains(output, "g0\n") {
+			t.Errorf("it received %d bytes, and before %d:\n%s", after, before, output)
 		}
 	})
 }
