@@ -12,7 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/format"
 )
 
-const loopbackHosts = "127.0.0.1 127.0.0.2 192.0.2.3"
+// loopbackHosts are all on this machine, because an installation connects to the other brokers.
+const loopbackHosts = "127.0.0.1 127.0.0.2 127.0.0.3"
 
 // machine is a host without root.
 type machine struct {
@@ -111,7 +112,6 @@ func TestEditsCountOnEitherSide(t *testing.T) {
 
 func TestFilesOfAnotherHostOrClusterAreRefused(t *testing.T) {
 	m := newMachine(t, loopbackHosts)
-	m.refuses("192.0.2.3", "is not one of this machine")
 	m.install()
 	m.refuses("127.0.0.2", "this machine has the key of [127.0.0.1]")
 	other := &machine{t, newCluster(t, loopbackHosts), m.to}
@@ -123,7 +123,9 @@ func TestFilesOfAnotherHostOrClusterAreRefused(t *testing.T) {
 	write(t, m.file(keyStoreFile), "garbage")
 	m.refuses("127.0.0.1", "node.pem is not replaced")
 
-	_, err := newMachine(t, loopbackHosts).try("192.0.2.3", "--behind-nat")
+	elsewhere := newMachine(t, "127.0.0.1 127.0.0.2 192.0.2.3")
+	elsewhere.refuses("192.0.2.3", "is not one of this machine")
+	_, err := elsewhere.try("192.0.2.3", "--behind-nat")
 	check(t, err)
 }
 
@@ -155,7 +157,7 @@ func TestASingleNodeIsFoundedOnce(t *testing.T) {
 
 func TestAGrownSingleNodeFoundsNoClusterAlone(t *testing.T) {
 	m := newMachine(t, "127.0.0.1")
-	runIn(t, m.cluster, "--add b c")
+	runIn(t, m.cluster, "--add 127.0.0.2 127.0.0.3")
 	m.refuses("127.0.0.1", "would found an empty cluster", "--new-disk")
 	check(t, os.Remove(m.source(grownFile)))
 	m.install()
