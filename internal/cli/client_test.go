@@ -86,7 +86,7 @@ func TestAnAdminsListingOfGroupsDoesNotGrowWithTheTopics(t *testing.T) {
 		_, before := list()
 		// The client skips its Metadata request for the brokers alone if a concurrent one was served first. The new
 		// topic's name and its partitions each take more bytes than that response.
-		const brokersAlone = 159
+		const brokersAlone = 159 // for three brokers in memory
 		w.expect(t.Context(), "topics --create --partitions 200 --topic "+strings.Repeat("w", 249), `exit 0`)
 		time.Sleep(time.Second)
 		if output, after := list(); after > before+brokersAlone || !strings.Contains(output, "g0\n") {
