@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -70,21 +71,26 @@ func (b *Broker) forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 // the topic. Kafka's controllers report no highWatermark, and can take half a second to pass it on. There, only
 // an accepted change waits, and only if DescribeQuorum tells for what.
 func (b *Broker) relayWhenApplied(highWatermark int64, relay func()) {
-	if highWatermark < 0 {
-		b.whenMetadataIsCurrent(relay)
+	held := b.heldResponses.hold(maxMetadataWait, relay)
+	if highWatermark >= 0 {
+		b.heldResponses.releaseAt(held, highWatermark)
 		return
 	}
-	b.heldResponses.releaseAt(b.heldResponses.hold(relay), highWatermark)
-}
-
-// whenMetadataIsCurrent calls done once the broker has applied all that the controller has committed so far, or after
-// maxMetadataWait. If the controller refuses to tell, it does not wait.
-func (b *Broker) whenMetadataIsCurrent(done func()) {
-	held := b.heldResponses.hold(done)
 	b.MetadataHighWatermark(func(highWatermark int64, err error) {
 		if err != nil {
 			highWatermark = 0
 		}
 		b.heldResponses.releaseAt(held, highWatermark)
+	})
+}
+
+// whenMetadataIsCurrent calls done once the broker has applied all that the controller has committed so far, or else after
+// patience. It waits that long also if the controller refuses to tell.
+func (b *Broker) whenMetadataIsCurrent(patience time.Duration, done func()) {
+	held := b.heldResponses.hold(patience, done)
+	b.MetadataHighWatermark(func(highWatermark int64, err error) {
+		if err == nil {
+			b.heldResponses.releaseAt(held, highWatermark)
+		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// maxMetadataWait bounds how long a response, such as that to a forwarded request, waits for the broker's own
+// maxMetadataWait bounds how long the response to a forwarded request waits for the broker's own
 // metadata. It is twice the time for which a quorum leader may park the broker's Fetch.
 const maxMetadataWait = time.Second
 
@@ -28,12 +28,12 @@ type heldResponse struct {
 	relay     func()
 }
 
-// hold calls relay once: after maxMetadataWait, or earlier if releaseAt allows it.
-func (h *heldResponses) hold(relay func()) *heldResponse {
+// hold calls relay once: after patience, or earlier if releaseAt allows it.
+func (h *heldResponses) hold(patience time.Duration, relay func()) *heldResponse {
 	r := &heldResponse{neededEnd: math.MaxInt64, relay: relay}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r.timer = h.env.AfterFunc(maxMetadataWait, func() { h.releaseAt(r, 0) })
+	r.timer = h.env.AfterFunc(patience, func() { h.releaseAt(r, 0) })
 	h.held = append(h.held, r)
 	return r
 }

@@ -211,17 +211,21 @@ func TestAFoundEndOffsetIsNoAdministratorsOffset(t *testing.T) {
 // An application that sets the strategy and subscribes at once can be faster than the coordinator's metadata.
 func TestAResetSettingAppliesAlthoughTheCoordinatorHasNotSeenItYet(t *testing.T) {
 	for _, strategy := range []string{"earliest", "by_duration:PT1H"} {
-		playNewGroup(t, func(r shareRun) {
-			r.createJobs()
-			r.produce(100)
-			r.LeaderOf(group.OffsetsTopic).Machine.SlowDownQueue("metadata-loader", 200*time.Millisecond)
-			r.setGroupConfigAt(r.otherThanCoordinator(), "share.auto.offset.reset", strategy)
-			r.subscribe("a").fetcher().acquires(0, 99, 1)
-		})
+		for _, lag := range []time.Duration{200 * time.Millisecond, 1500 * time.Millisecond} {
+			playNewGroup(t, func(r shareRun) {
+				r.createJobs()
+				r.produce(100)
+				r.LeaderOf(group.OffsetsTopic).Machine.SlowDownQueue("metadata-loader", lag)
+				r.setGroupConfigAt(r.otherThanCoordinator(), "share.auto.offset.reset", strategy)
+				r.subscribe("a").fetcher().acquires(0, 99, 1)
+			})
+		}
 	}
 }
 
-func TestAShareGroupStartsWithoutAController(t *testing.T) {
+// playWithoutController runs a story on a topic of 100 records, after all controllers were killed.
+func playWithoutController(t *testing.T, story func(shareRun)) {
+	t.Helper()
 	playNewGroup(t, func(r shareRun) {
 		r.Must(r.CreateTopic(share.StateTopic, 1, 3))
 		r.createJobs()
@@ -230,8 +234,56 @@ func TestAShareGroupStartsWithoutAController(t *testing.T) {
 		for _, controller := range r.Controllers() {
 			r.Kill(controller)
 		}
+		story(r)
+	})
+}
+
+// The join is not held, because a client that closes during its join sends no leave.
+func TestAShareGroupStartsWithoutAController(t *testing.T) {
+	playWithoutController(t, func(r shareRun) {
+		began := r.Now()
 		s := r.subscribe("a")
+		took := r.Now() - began
+		r.Expect(took < 100*time.Millisecond && r.groupState() == "Stable", "the join took %v, and the group is %s", took, r.groupState())
 		r.produce(10)
+		r.RunFor(4500 * time.Millisecond)
+		r.Expect(len(r.describedTopics()) == 1, "the partition has no state before the member's next heartbeat")
 		s.fetcher().acquires(100, 109, 1)
+	})
+}
+
+func (r shareRun) describedTopics() []protocol.DescribeShareGroupOffsetsResponseTopic {
+	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.DescribeShareGroupOffsetsRequest{
+		Groups: []protocol.DescribeShareGroupOffsetsRequestGroup{{GroupId: ShareGroupID}},
+	}, 0)
+	r.Must(err)
+	return resp.(*protocol.DescribeShareGroupOffsetsResponse).Groups[0].Topics
+}
+
+func TestTheStartOfAGroupThatLeftAtOnceIsDescribed(t *testing.T) {
+	playWithoutController(t, func(r shareRun) {
+		r.subscribe("a").leave()
+		r.RunFor(5 * time.Second)
+		topics := r.describedTopics()
+		r.Expect(len(topics) == 1 && topics[0].Partitions[0].StartOffset == 100, "the group's offsets are %+v", topics)
+	})
+}
+
+func TestAStartCanBeDeletedBeforeItHasState(t *testing.T) {
+	playWithoutController(t, func(r shareRun) {
+		r.subscribe("a").leave()
+		resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.DeleteShareGroupOffsetsRequest{
+			GroupId: ShareGroupID, Topics: []protocol.DeleteShareGroupOffsetsRequestTopic{{TopicName: WorkloadTopic}},
+		}, 0)
+		r.Must(err)
+		deleted := resp.(*protocol.DeleteShareGroupOffsetsResponse)
+		r.Must(kerr.FromCode(deleted.ErrorCode))
+		r.Must(kerr.FromCode(deleted.Responses[0].ErrorCode))
+		r.RunFor(5 * time.Second)
+		r.Expect(len(r.describedTopics()) == 0, "the deleted offset has come back")
+		r.produce(10)
+		s := r.subscribe("b")
+		r.produce(10)
+		s.fetcher().acquires(110, 119, 1)
 	})
 }

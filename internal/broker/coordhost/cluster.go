@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -75,8 +76,10 @@ func (h *Host) Setting(groupID string, s membership.Setting) string {
 	return strings.TrimSpace(value)
 }
 
-// WhenMetadataIsCurrent calls done when the broker has caught up with the controller, or has waited long enough.
-func (h *Host) WhenMetadataIsCurrent(done func()) { h.whenCurrent(done) }
+// WhenMetadataIsCurrent calls done when the broker has caught up with the controller, or else after patience.
+func (h *Host) WhenMetadataIsCurrent(patience time.Duration, done func()) {
+	h.whenCurrent(patience, done)
+}
 
 // OffsetsPartition returns the partition in which a group commits its offsets.
 func (h *Host) OffsetsPartition(groupID string) txn.Partition {

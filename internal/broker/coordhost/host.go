@@ -46,7 +46,7 @@ type Deps struct {
 	// connection, for markers to this broker's own partitions.
 	WriteTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
 	// WhenMetadataIsCurrent implements the method of that name in sharegroup.Host.
-	WhenMetadataIsCurrent func(done func())
+	WhenMetadataIsCurrent func(patience time.Duration, done func())
 	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
 	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
@@ -66,7 +66,7 @@ type Host struct {
 	controller      channel.Sender
 	autoCreator     *topics.AutoCreator
 	writeTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
-	whenCurrent     func(done func())
+	whenCurrent     func(patience time.Duration, done func())
 	requestTimeout  time.Duration // request.timeout.ms
 	producerBudget  *budget.Budget
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
@@ -47,7 +48,7 @@ func (h testHost) MayDescribe(_ *rpc.Context, topic string) bool { return topic 
 
 func (h testHost) IsCopy(uuid.UUID) bool { return false }
 
-func (h testHost) WhenMetadataIsCurrent(done func()) { done() }
+func (h testHost) WhenMetadataIsCurrent(_ time.Duration, done func()) { done() }
 
 func (h testHost) EndOffset(_ string, _ int32, done func(int64, error)) { done(0, nil) }
 

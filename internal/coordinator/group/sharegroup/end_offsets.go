@@ -21,15 +21,13 @@ type endLookups struct {
 	found   map[membership.Unit]int64 // not in the inventory yet
 	timer   *coordinator.Timer
 	waiters []func()
-
-	awaitsMetadata bool // see confirmEnds
 }
 
 func (g *Group) newEndLookups() endLookups {
 	return endLookups{
 		asked: map[membership.Unit]bool{}, found: map[membership.Unit]int64{},
 		timer: g.Shard.NewTimer("end offsets of a share group", func() {
-			g.confirmEnds()
+			g.storeEnds()
 			g.lookUpEnds()
 		}),
 	}
@@ -63,71 +61,32 @@ func (g *Group) noteEnd(u membership.Unit, end int64, err error) {
 		g.ends.found[u] = share.NoOffset
 	}
 	if len(g.ends.asked) == 0 {
-		g.confirmEnds()
+		g.storeEnds()
 	}
 }
 
-// confirmEnds stores the end offsets that have arrived, once this broker has the controller's metadata. An application
-// may have set share.auto.offset.reset through another broker a moment before it subscribed.
-func (g *Group) confirmEnds() {
-	if g.ends.awaitsMetadata {
-		return
-	}
-	if len(g.ends.found) == 0 {
-		g.resumeJoins()
-		return
-	}
-	ends := maps.Clone(g.ends.found)
-	g.ends.awaitsMetadata = true
-	g.host.WhenMetadataIsCurrent(func() {
-		g.Shard.Post("metadata is current", func() {
-			g.ends.awaitsMetadata = false
-			if err := g.storeEnds(ends); err != nil { // the timer tries again
-				g.resumeJoins()
-				return
-			}
-			if len(g.ends.asked) == 0 {
-				g.confirmEnds() // those that have arrived meanwhile
-			}
-		})
-	})
-}
-
-// storeEnds makes end offsets the start offsets of their partitions.
-func (g *Group) storeEnds(ends map[membership.Unit]int64) error {
-	next := g.inventory
-	next.starts = maps.Clone(g.starts)
-	for u, end := range ends {
-		if g.leavesStartToLeaders() {
-			end = share.NoOffset
-		}
-		if g.starts[u] == atEnd {
-			next.starts[u] = end
+// storeEnds makes the end offsets that have arrived the start offsets of their partitions.
+func (g *Group) storeEnds() {
+	maps.DeleteFunc(g.ends.found, func(u membership.Unit, _ int64) bool { return g.starts[u] != atEnd })
+	if len(g.ends.found) > 0 {
+		next := g.inventory
+		next.starts = maps.Clone(g.starts)
+		maps.Copy(next.starts, g.ends.found)
+		if g.writeInventory(next) == nil { // else the timer tries again
+			clear(g.ends.found)
+			g.initializeChosen()
 		}
 	}
-	if !maps.Equal(next.starts, g.starts) {
-		if err := g.writeInventory(next); err != nil {
-			return err
-		}
-		g.initializeSubscribed()
-	}
-	for u := range ends {
-		delete(g.ends.found, u)
-	}
-	return nil
-}
-
-func (g *Group) resumeJoins() {
 	for _, resume := range g.ends.waiters {
 		resume()
 	}
 	g.ends.waiters = nil
 }
 
-// Finish calls done when the end offsets are stored, or lookupPatience has passed,
+// Finish calls done when the leaders have told their end offsets, or have had lookupPatience to do so,
 // and all records are committed. So a member that has joined normally finds its group Stable.
 func (g *Group) Finish(done func(error)) {
-	if len(g.ends.asked) == 0 && !g.ends.awaitsMetadata {
+	if len(g.ends.asked) == 0 {
 		g.Shard.WhenCommitted(done)
 		return
 	}

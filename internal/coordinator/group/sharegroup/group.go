@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/assignor"
@@ -36,9 +37,8 @@ type Host interface {
 	share.Store
 	// EndOffset asks a partition's leader for its high watermark.
 	EndOffset(topic string, partition int32, done func(int64, error))
-	// WhenMetadataIsCurrent calls done when the broker has applied all that the controller has committed so far, or after a second.
-	// If the controller refuses to tell, it does not wait.
-	WhenMetadataIsCurrent(done func())
+	// WhenMetadataIsCurrent calls done when the broker has applied all that the controller has committed so far, or else after patience.
+	WhenMetadataIsCurrent(patience time.Duration, done func())
 	// IsCopy reports whether a mirror or a restore has created a topic.
 	IsCopy(topic uuid.UUID) bool
 }
@@ -52,6 +52,8 @@ type Group struct {
 	topics membership.Counts // that the members subscribe to
 
 	busy bool // a change of state is on its way to the share coordinator
+	// awaitsSetting says that the next change waits for this broker's metadata; see whenSettingIsKnown.
+	awaitsSetting bool
 	// isAdministered says that this change is an administrator's, which found the group empty and needs it to stay so.
 	isAdministered bool
 	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
@@ -101,7 +103,7 @@ func (g *Group) Heartbeat(client membership.Client, req *request) (*response, er
 		err = g.Reconcile(m, nil, membership.OfTopics(g.Cluster, m.Meta.SubscribedTopicNames))
 	}
 	g.lookUpEnds()
-	g.initializeSubscribed()
+	g.initializeChosen()
 	resp.MemberEpoch, resp.HeartbeatIntervalMs = m.Epoch, g.HeartbeatIntervalMs()
 	if full || !before.Assigned.Equal(m.Assigned) {
 		resp.Assignment = &protocol.ShareGroupHeartbeatResponseAssignment{}

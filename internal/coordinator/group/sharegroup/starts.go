@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
@@ -67,18 +68,47 @@ func (g *Group) leavesStartToLeaders() bool {
 	return strategy != "" && !strings.EqualFold(strategy, "latest")
 }
 
-// unready returns the subscribed partitions that wait for their state: those with a start offset, and
-// those that still need their end offset.
+// skipsRecords reports whether a partition's start is the end offset of a log that had records.
+func (g *Group) skipsRecords(e membership.Entry) bool { return g.starts[e.Unit] > 0 }
+
+// whenSettingIsKnown calls done on the shard's queue once this broker has the controller's metadata. An application may have set
+// share.auto.offset.reset through another broker a moment before it subscribed. If the controller does not tell, done
+// runs shortly before the members' next heartbeat, which is the first that can bring them the partitions.
+func (g *Group) whenSettingIsKnown(done func()) {
+	interval := time.Duration(g.Number(kind.HeartbeatInterval)) * time.Millisecond
+	g.awaitsSetting = true
+	g.host.WhenMetadataIsCurrent(interval*4/5, func() {
+		g.Shard.Post("metadata is current", func() {
+			g.awaitsSetting = false
+			done()
+		})
+	})
+}
+
+// finalStarts returns the partitions' start offsets, without the end offsets that the group's setting has overruled.
+func (g *Group) finalStarts(units assignment) map[membership.Unit]int64 {
+	starts := make(map[membership.Unit]int64, len(units))
+	for _, e := range units {
+		starts[e.Unit] = g.starts[e.Unit]
+		if g.skipsRecords(e) && g.leavesStartToLeaders() {
+			starts[e.Unit] = share.NoOffset
+		}
+	}
+	return starts
+}
+
+// unready returns the partitions that wait for their state: those with a start offset, and the subscribed ones
+// that still need their end offset.
 func (g *Group) unready() (chosen, open assignment) {
 	for _, e := range g.initializing {
 		start, isChosen := g.starts[e.Unit]
 		topic, exists := g.Cluster.TopicByID(membership.TopicID(e.Key))
 		switch {
-		case !isChosen || !exists || !g.SubscribedTo(topic.Name):
-		case start == atEnd:
-			open = append(open, e)
-		default:
+		case !isChosen || !exists:
+		case start != atEnd: // also if the members have left, because only an offset with state is described
 			chosen = append(chosen, e)
+		case g.SubscribedTo(topic.Name):
+			open = append(open, e)
 		}
 	}
 	return chosen, open

@@ -24,21 +24,35 @@ func ofSameTopics(a assignment) func(membership.Unit) bool {
 	return func(u membership.Unit) bool { return keys[u.Key] }
 }
 
-// initializeSubscribed creates the state of the subscribed partitions whose start offsets are chosen. After a
+// initializeChosen creates the state of the partitions whose start offsets are chosen. After a
 // failure the next heartbeat tries again.
-func (g *Group) initializeSubscribed() {
-	if g.settled || g.busy {
+func (g *Group) initializeChosen() {
+	if g.settled || g.busy || g.awaitsSetting {
 		return
 	}
 	chosen, open := g.unready()
 	g.settled = g.isEpochChecked && len(chosen)+len(open) == 0
-	if len(chosen) == 0 {
+	if !slices.ContainsFunc(chosen, g.skipsRecords) {
+		g.createStates(chosen)
 		return
 	}
-	g.initialize(chosen, g.starts, g.createState, func(err error) {
+	g.whenSettingIsKnown(func() {
+		unready, _ := g.unready() // an administrator may have set or deleted offsets meanwhile
+		confirmed, _ := unready.Split(chosen.Has)
+		g.createStates(confirmed)
+	})
+}
+
+func (g *Group) createStates(units assignment) {
+	if len(units) == 0 || g.busy {
+		return
+	}
+	g.initialize(units, g.finalStarts(units), g.createState, func(err error) {
 		if err != nil {
 			g.Shard.Logger().Warn("Could not initialize the state of a share group", "group", g.ID, "error", err)
+			return
 		}
+		g.initializeChosen() // the partitions whose starts were chosen meanwhile
 	})
 }
 
@@ -158,9 +172,11 @@ func (g *Group) refuseJoinsUntil(done func(error)) func(error) {
 	}
 }
 
-// HasState reports whether any partition of a topic has state.
+// HasState reports whether any partition of a topic has state, or is about to get it.
 func (g *Group) HasState(topic membership.Topic) bool {
-	return slices.ContainsFunc(topic.Units(), func(e membership.Entry) bool { return g.initialized.Has(e.Unit) || g.deleting.Has(e.Unit) })
+	return slices.ContainsFunc(topic.Units(), func(e membership.Entry) bool {
+		return g.initializing.Has(e.Unit) || g.initialized.Has(e.Unit) || g.deleting.Has(e.Unit)
+	})
 }
 
 // DeleteState deletes an idle group's state of the topics that match.
