@@ -24,7 +24,7 @@ func (r shareRun) storedState() share.State {
 	read := resp.(*protocol.ReadShareGroupStateResponse)
 	p := read.Results[0].Partitions[0]
 	r.Must(kerr.FromCode(p.ErrorCode))
-	return share.State{StartOffset: p.StartOffset, Batches: make([]share.Batch, len(p.StateBatches)), Untouched: wire.HasTag(read.UnknownTags, untouchedTag)}
+	return share.State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset, Batches: make([]share.Batch, len(p.StateBatches)), Untouched: wire.HasTag(read.UnknownTags, untouchedTag)}
 }
 
 // The idle member finishes neighbouring records in different states, which makes the most stored batches.

@@ -269,21 +269,70 @@ func TestTheStartOfAGroupThatLeftAtOnceIsDescribed(t *testing.T) {
 	})
 }
 
+func (r shareRun) deleteJobsOffsets() {
+	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.DeleteShareGroupOffsetsRequest{
+		GroupId: ShareGroupID, Topics: []protocol.DeleteShareGroupOffsetsRequestTopic{{TopicName: WorkloadTopic}},
+	}, 0)
+	r.Must(err)
+	deleted := resp.(*protocol.DeleteShareGroupOffsetsResponse)
+	r.Must(kerr.FromCode(deleted.ErrorCode))
+	r.Must(kerr.FromCode(deleted.Responses[0].ErrorCode))
+}
+
 func TestAStartCanBeDeletedBeforeItHasState(t *testing.T) {
 	playWithoutController(t, func(r shareRun) {
 		r.subscribe("a").leave()
-		resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.DeleteShareGroupOffsetsRequest{
-			GroupId: ShareGroupID, Topics: []protocol.DeleteShareGroupOffsetsRequestTopic{{TopicName: WorkloadTopic}},
-		}, 0)
-		r.Must(err)
-		deleted := resp.(*protocol.DeleteShareGroupOffsetsResponse)
-		r.Must(kerr.FromCode(deleted.ErrorCode))
-		r.Must(kerr.FromCode(deleted.Responses[0].ErrorCode))
+		r.deleteJobsOffsets()
 		r.RunFor(5 * time.Second)
 		r.Expect(len(r.describedTopics()) == 0, "the deleted offset has come back")
 		r.produce(10)
 		s := r.subscribe("b")
 		r.produce(10)
 		s.fetcher().acquires(110, 119, 1)
+	})
+}
+
+func (r shareRun) groupEpoch() int32 {
+	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.ShareGroupDescribeRequest{GroupIds: []string{ShareGroupID}}, 1)
+	r.Must(err)
+	return resp.(*protocol.ShareGroupDescribeResponse).Groups[0].GroupEpoch
+}
+
+// An administrator's reset has the group's epoch, and fences only older ones.
+func TestAnEmptyGroupCreatesStateInAnEpochThatAResetFences(t *testing.T) {
+	playWithoutController(t, func(r shareRun) {
+		r.subscribe("a").leave()
+		r.RunFor(5 * time.Second)
+		state := r.storedState()
+		r.Expect(state.StartOffset == 100 && state.StateEpoch < r.groupEpoch(), "in group epoch %d, the stored state is %+v", r.groupEpoch(), state)
+	})
+}
+
+func TestTheNextCoordinatorCreatesTheStateOfAnEmptyGroup(t *testing.T) {
+	playNewGroup(t, func(r shareRun) {
+		r.createJobs()
+		r.produce(100)
+		r.Must(r.CreateTopic(share.StateTopic, 1, 3, "max.message.bytes=1"))
+		r.subscribe("a").leave()
+		r.RunFor(time.Minute)
+		r.AlterResource(topicConfig, share.StateTopic, "max.message.bytes=1000000")
+		r.Expect(len(r.describedTopics()) == 0, "the first coordinator has created the state")
+		r.restartCoordinator()
+		r.RunFor(5 * time.Second)
+		topics := r.describedTopics()
+		r.Expect(len(topics) == 1 && topics[0].Partitions[0].StartOffset == 100, "the group's offsets are %+v", topics)
+	})
+}
+
+func TestAStartThatIsChosenAgainGetsItsOwnWait(t *testing.T) {
+	playWithoutController(t, func(r shareRun) {
+		r.subscribe("a").leave()
+		r.RunFor(3 * time.Second)
+		r.deleteJobsOffsets()
+		s := r.subscribe("b")
+		r.RunFor(2 * time.Second)
+		r.Expect(len(r.describedTopics()) == 0, "the wait for the deleted start has confirmed the new one")
+		r.produce(10)
+		s.fetcher().acquires(100, 109, 1)
 	})
 }

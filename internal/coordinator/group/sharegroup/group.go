@@ -56,6 +56,7 @@ type Group struct {
 	awaitsSetting bool
 	// isAdministered says that this change is an administrator's, which found the group empty and needs it to stay so.
 	isAdministered bool
+	adminChanges   int // counts those that have succeeded
 	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
 	settled       bool
 	topicsVersion int64
@@ -187,6 +188,9 @@ func (g *Group) Remove(members ...*member) error {
 func (g *Group) Loaded() {
 	g.Group.Loaded()
 	g.lookUpEnds()
+	if chosen, _ := g.unready(); len(chosen) > 0 {
+		g.Shard.Post("share group loaded", g.initializeChosen)
+	}
 }
 
 // SubscribedTo reports whether a member reads the topic.

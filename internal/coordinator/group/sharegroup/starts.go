@@ -73,7 +73,7 @@ func (g *Group) skipsRecords(e membership.Entry) bool { return g.starts[e.Unit] 
 
 // whenSettingIsKnown calls done on the shard's queue once this broker has the controller's metadata. An application may have set
 // share.auto.offset.reset through another broker a moment before it subscribed. If the controller does not tell, done
-// runs shortly before the members' next heartbeat, which is the first that can bring them the partitions.
+// runs after four fifths of the heartbeat interval, normally before a new member's second heartbeat.
 func (g *Group) whenSettingIsKnown(done func()) {
 	interval := time.Duration(g.Number(kind.HeartbeatInterval)) * time.Millisecond
 	g.awaitsSetting = true

@@ -25,7 +25,7 @@ func ofSameTopics(a assignment) func(membership.Unit) bool {
 }
 
 // initializeChosen creates the state of the partitions whose start offsets are chosen. After a
-// failure the next heartbeat tries again.
+// failure, the next heartbeat or the next coordinator tries again.
 func (g *Group) initializeChosen() {
 	if g.settled || g.busy || g.awaitsSetting {
 		return
@@ -36,18 +36,27 @@ func (g *Group) initializeChosen() {
 		g.createStates(chosen)
 		return
 	}
+	adminChanges := g.adminChanges
 	g.whenSettingIsKnown(func() {
-		unready, _ := g.unready() // an administrator may have set or deleted offsets meanwhile
+		unready, _ := g.unready()
 		confirmed, _ := unready.Split(chosen.Has)
+		if len(confirmed) == 0 || g.busy || g.adminChanges != adminChanges { // after an administrator's change, a start can be younger than the wait
+			g.initializeChosen()
+			return
+		}
 		g.createStates(confirmed)
 	})
 }
 
 func (g *Group) createStates(units assignment) {
-	if len(units) == 0 || g.busy {
+	if len(units) == 0 {
 		return
 	}
-	g.initialize(units, g.finalStarts(units), g.createState, func(err error) {
+	epoch := g.Epoch
+	if g.IsEmpty() { // an administrator's change has the present epoch, and must fence these writes if they arrive after it
+		epoch--
+	}
+	g.initialize(units, g.finalStarts(units), epoch, g.createState, func(err error) {
 		if err != nil {
 			g.Shard.Logger().Warn("Could not initialize the state of a share group", "group", g.ID, "error", err)
 			return
@@ -83,9 +92,9 @@ func (g *Group) createState(key share.Key, state share.State, done func(error)) 
 	})
 }
 
-func (g *Group) initialize(units assignment, starts map[membership.Unit]int64, op stateOp, done func(error)) {
+func (g *Group) initialize(units assignment, starts map[membership.Unit]int64, epoch int32, op stateOp, done func(error)) {
 	g.change(stateChange{
-		op: op, units: units, starts: starts,
+		op: op, units: units, starts: starts, epoch: epoch,
 		intent: g.beginning(units),
 		outcome: func(v inventory) inventory {
 			v.initializing, v.initialized = v.initializing.Without(units), v.initialized.Union(units)
@@ -99,6 +108,7 @@ type stateChange struct {
 	op      stateOp
 	units   assignment
 	starts  map[membership.Unit]int64
+	epoch   int32
 	intent  inventory
 	outcome func(inventory) inventory // a subscription can change the inventory meanwhile
 }
@@ -119,7 +129,6 @@ func (g *Group) change(c stateChange, done func(error)) {
 		}
 		done(err)
 	}
-	epoch := g.Epoch
 	g.Shard.WhenCommitted(func(err error) {
 		if err != nil {
 			finish(err)
@@ -130,7 +139,7 @@ func (g *Group) change(c stateChange, done func(error)) {
 		})
 		for i, e := range c.units {
 			key := share.Key{Group: g.ID, Topic: membership.TopicID(e.Key), Partition: e.Partition}
-			state := share.State{StateEpoch: epoch, StartOffset: c.starts[e.Unit]}
+			state := share.State{StateEpoch: c.epoch, StartOffset: c.starts[e.Unit]}
 			c.op(key, state, func(err error) { all.Set(i, err) })
 		}
 	})
@@ -157,7 +166,7 @@ func (g *Group) AlterOffsets(starts map[membership.Unit]int64, done func(error))
 	for u := range starts {
 		units = append(units, membership.Entry{Unit: u})
 	}
-	g.initialize(units.Sorted(), starts, g.plainOp(share.Initialize), g.refuseJoinsUntil(done))
+	g.initialize(units.Sorted(), starts, g.Epoch, g.plainOp(share.Initialize), g.refuseJoinsUntil(done))
 }
 
 // refuseJoinsUntil keeps the group empty until an administrator's change calls the returned function. A member
@@ -169,6 +178,10 @@ func (g *Group) refuseJoinsUntil(done func(error)) func(error) {
 			g.isAdministered = false
 		}
 		done(err)
+		if err == nil {
+			g.adminChanges++
+			g.initializeChosen() // an empty group has no heartbeat that would
+		}
 	}
 }
 
@@ -190,7 +203,7 @@ func (g *Group) DeleteState(match func(membership.Topic) bool, done func(error))
 		return
 	}
 	g.change(stateChange{
-		op: g.plainOp(share.Delete), units: units,
+		op: g.plainOp(share.Delete), units: units, epoch: g.Epoch,
 		intent: inventory{g.initializing.Without(units), g.initialized.Without(units), g.deleting.Union(units), g.starts},
 		outcome: func(v inventory) inventory {
 			v.deleting = v.deleting.Without(units)
