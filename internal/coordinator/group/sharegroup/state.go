@@ -53,7 +53,7 @@ func (g *Group) createStates(units assignment) {
 		return
 	}
 	epoch := g.Epoch
-	if g.IsEmpty() { // an administrator's change has the present epoch, and must fence these writes if they arrive after it
+	if g.IsEmpty() { // an administrator's reset has the present epoch, and must fence these writes if they arrive after it
 		epoch--
 	}
 	g.initialize(units, g.finalStarts(units), epoch, g.createState, func(err error) {
