@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/duration"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
@@ -75,9 +75,9 @@ func (g *Group) skipsRecords(e membership.Entry) bool { return g.starts[e.Unit] 
 // share.auto.offset.reset through another broker a moment before it subscribed. If the controller does not tell, done
 // runs after four fifths of the heartbeat interval, normally before a new member's second heartbeat.
 func (g *Group) whenSettingIsKnown(done func()) {
-	interval := time.Duration(g.Number(kind.HeartbeatInterval)) * time.Millisecond
+	interval := duration.Millis(g.Number(kind.HeartbeatInterval))
 	g.awaitsSetting = true
-	g.host.WhenMetadataIsCurrent(interval*4/5, func() {
+	g.host.WhenMetadataIsCurrent(interval-interval/5, func() {
 		g.Shard.Post("metadata is current", func() {
 			g.awaitsSetting = false
 			done()
