@@ -95,11 +95,15 @@ func (s *subscriber) fetcher() *shareClient {
 	return s.member(s.id)
 }
 
-func (r shareRun) groupState() string {
+func (r shareRun) describedGroup() protocol.ShareGroupDescribeResponseDescribedGroup {
 	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.ShareGroupDescribeRequest{GroupIds: []string{ShareGroupID}}, 1)
 	r.Must(err)
-	return resp.(*protocol.ShareGroupDescribeResponse).Groups[0].GroupState
+	return resp.(*protocol.ShareGroupDescribeResponse).Groups[0]
 }
+
+func (r shareRun) groupState() string { return r.describedGroup().GroupState }
+
+func (r shareRun) groupEpoch() int32 { return r.describedGroup().GroupEpoch }
 
 func (r shareRun) restartCoordinator() {
 	old := r.LeaderOf(group.OffsetsTopic)
@@ -260,12 +264,16 @@ func (r shareRun) describedTopics() []protocol.DescribeShareGroupOffsetsResponse
 	return resp.(*protocol.DescribeShareGroupOffsetsResponse).Groups[0].Topics
 }
 
+func (r shareRun) describesStart(offset int64) {
+	topics := r.describedTopics()
+	r.Expect(len(topics) == 1 && topics[0].Partitions[0].StartOffset == offset, "the group's offsets are %+v", topics)
+}
+
 func TestTheStartOfAGroupThatLeftAtOnceIsDescribed(t *testing.T) {
 	playWithoutController(t, func(r shareRun) {
 		r.subscribe("a").leave()
 		r.RunFor(5 * time.Second)
-		topics := r.describedTopics()
-		r.Expect(len(topics) == 1 && topics[0].Partitions[0].StartOffset == 100, "the group's offsets are %+v", topics)
+		r.describesStart(100)
 	})
 }
 
@@ -292,12 +300,6 @@ func TestAStartCanBeDeletedBeforeItHasState(t *testing.T) {
 	})
 }
 
-func (r shareRun) groupEpoch() int32 {
-	resp, err := r.Request(r.LeaderOf(group.OffsetsTopic), &protocol.ShareGroupDescribeRequest{GroupIds: []string{ShareGroupID}}, 1)
-	r.Must(err)
-	return resp.(*protocol.ShareGroupDescribeResponse).Groups[0].GroupEpoch
-}
-
 // An administrator's reset has the group's epoch, and fences only older ones.
 func TestAnEmptyGroupCreatesStateInAnEpochThatAResetFences(t *testing.T) {
 	playWithoutController(t, func(r shareRun) {
@@ -319,8 +321,7 @@ func TestTheNextCoordinatorCreatesTheStateOfAnEmptyGroup(t *testing.T) {
 		r.Expect(len(r.describedTopics()) == 0, "the first coordinator has created the state")
 		r.restartCoordinator()
 		r.RunFor(5 * time.Second)
-		topics := r.describedTopics()
-		r.Expect(len(topics) == 1 && topics[0].Partitions[0].StartOffset == 100, "the group's offsets are %+v", topics)
+		r.describesStart(100)
 	})
 }
 
