@@ -88,7 +88,8 @@ func (q *Quorum) followsEarlierQuorum(req *protocol.FetchRequest, p *protocol.Fe
 	}
 	sharesAnID := false
 	for _, known := range req.KnownVoters() {
-		if q.history.WasVoter(ReplicaKey(known), math.MaxInt64) {
+		// Static voters have no directory ids in the history, but the sender may have the records of an upgrade that this log lacks.
+		if key := ReplicaKey(known); key == q.cfg.key() || q.history.WasVoter(key, math.MaxInt64) {
 			return false
 		}
 		sharesAnID = sharesAnID || slices.Contains(q.voters().IDs(), known.ID)

@@ -400,6 +400,10 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 	case *protocol.RemoveRaftVoterResponse:
 		text = "RemoveRaftVoterResponse(" + errorText(r.ErrorCode, r.ErrorMessage) + ")"
 	case *protocol.FetchResponse:
+		if r.ErrorCode != 0 {
+			text = "FetchResponse(" + kerr.Name(r.ErrorCode) + ")"
+			break
+		}
 		switch r.Responses[0].Partitions[0].ErrorCode {
 		case kerr.NotLeaderOrFollower.Code, kerr.FencedLeaderEpoch.Code, kerr.UnknownLeaderEpoch.Code:
 			return // a node that searches for the leader gets many of these
