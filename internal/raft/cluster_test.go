@@ -24,6 +24,8 @@ type cluster struct {
 	world *sim.World
 	peers []*peer
 	kraft int16
+	// disks is part of each directory id, so two clusters with different values share none.
+	disks byte
 	// standbys is the number of controllers outside the voter set; they follow the observers.
 	standbys int
 	// tune changes a peer's settings before it starts.
@@ -64,6 +66,12 @@ type peer struct {
 
 func directoryOf(id int32) uuid.UUID { return uuid.UUID{0: byte(id), 15: 1} }
 
+func (c *cluster) directory(id int32) uuid.UUID {
+	dir := directoryOf(id)
+	dir[1] = c.disks
+	return dir
+}
+
 func (c *cluster) endpoint(id int32) Endpoint {
 	return Endpoint{Name: "CONTROLLER", Host: fmt.Sprintf("n%d", id), Port: 9093}
 }
@@ -72,7 +80,7 @@ func (c *cluster) endpoint(id int32) Endpoint {
 func (c *cluster) voterSet(voters int) *VoterSet {
 	var all []Voter
 	for id := int32(1); id <= int32(voters); id++ {
-		all = append(all, Voter{Key: ReplicaKey{ID: id, DirectoryID: directoryOf(id)},
+		all = append(all, Voter{Key: ReplicaKey{ID: id, DirectoryID: c.directory(id)},
 			Endpoints: []Endpoint{c.endpoint(id)}, MaxKRaft: 1})
 	}
 	return voterset.New(all...)
@@ -87,7 +95,7 @@ func (c *cluster) add(voters, observers int) {
 		p.node = c.world.NewNode(p.name)
 		cfg := DefaultConfig()
 		cfg.NodeID, cfg.Voter, cfg.ClusterID, cfg.MetadataDir, cfg.ListenerName = id, p.voter, "cluster", "/d", "CONTROLLER"
-		cfg.DirectoryID = directoryOf(id)
+		cfg.DirectoryID = c.directory(id)
 		if p.voter {
 			cfg.Listeners = []Endpoint{c.endpoint(id)}
 		}

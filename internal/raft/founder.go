@@ -81,15 +81,17 @@ func (q *Quorum) isPredecessor(k ReplicaKey) bool {
 
 // followsEarlierQuorum reports whether the sender of a Fetch has records of a quorum that all controllers have forgotten: it knows
 // one of the voters under another directory id, and none that this voter knows too. With this quorum's metadata, a broker would give
-// up its partitions. A recovery also replaces the voters, but it continues the log.
+// up its partitions. A recovery also replaces the voters, but it continues the log. A static voter knows an entry without a
+// directory id; see knownVoters.
 func (q *Quorum) followsEarlierQuorum(req *protocol.FetchRequest, p *protocol.FetchRequestFetchPartition) bool {
 	if p.FetchOffset == 0 || !q.isVoter() || q.wasRecoveredSince(p.LastFetchedEpoch) {
 		return false
 	}
+	isStatic := !q.history.Latest().VotersInLog
 	sharesAnID := false
 	for _, known := range req.KnownVoters() {
-		// Static voters have no directory ids in the history, but the sender may have the records of an upgrade that this log lacks.
-		if key := ReplicaKey(known); key == q.cfg.key() || q.history.WasVoter(key, math.MaxInt64) {
+		matchesStatic := isStatic && known.DirectoryID.IsZero()
+		if matchesStatic || q.history.WasVoter(ReplicaKey(known), math.MaxInt64) {
 			return false
 		}
 		sharesAnID = sharesAnID || slices.Contains(q.voters().IDs(), known.ID)
@@ -103,8 +105,8 @@ func (q *Quorum) reportEarlierFollower(id int32) {
 	}
 	q.reportedEarlierFollowers = append(q.reportedEarlierFollowers, id)
 	q.logger.Error("Refusing a node that knows none of the controllers' directories, so that it keeps its data. If all controllers "+
-		"have lost their disks at once, this quorum is a new, empty one: see \"Recover a lost quorum\" in the manual. If they were replaced "+
-		"in turn while that node was down, move __cluster_metadata-0 out of its directory, and start it again", "node", id)
+		"have lost their disks at once, this quorum is a new, empty one: see \"Recover a lost quorum\" in the manual. If each controller that the node "+
+		"knew got a new disk while the node was down, move __cluster_metadata-0 out of its directory, and start it again", "node", id)
 }
 
 // hasFoundedTooEarly reports whether the response to a Fetch from before the founding shows an earlier quorum. By
@@ -142,11 +144,17 @@ func (q *Quorum) secondQuorumError() error {
 		"A broker that has followed this node needs empty directories too. Only if the first quorum is shut down for good, remove %s to keep this one", q.cfg.ClusterID, q.secondQuorumPath())
 }
 
-// knownVoters returns what a Fetch tells a founder: the voters that have a directory id.
+// knownVoters returns what a Fetch tells the voters: those that have a directory id. Until this node knows one voter set to be
+// committed, the next leader may lack the upgrade of kraft.version and be static. So the list then has each voter again, without its directory id.
 func (q *Quorum) knownVoters() (known []protocol.KnownVoter) {
 	for _, v := range q.voters().All() {
 		if !v.Key.DirectoryID.IsZero() {
 			known = append(known, protocol.KnownVoter(v.Key))
+		}
+	}
+	if _, committed := q.history.At(q.committedOffset()); committed == nil {
+		for _, v := range known {
+			known = append(known, protocol.KnownVoter{ID: v.ID})
 		}
 	}
 	return known
