@@ -9,7 +9,8 @@ import (
 )
 
 // knownVotersTag is the number of the private tagged field in which a Fetch of the metadata log lists the
-// directory ids in its sender's voter set. Entries with a zero id follow if the quorum may still be static. Kafka skips the field.
+// directory ids in its sender's voter set. Entries with a zero directory id follow if the quorum may still be static.
+// Kafka skips the field.
 const knownVotersTag = 20334
 
 // KnownVoter is an entry of that list.

@@ -81,8 +81,8 @@ func (q *Quorum) isPredecessor(k ReplicaKey) bool {
 
 // followsEarlierQuorum reports whether the sender of a Fetch has records of a quorum that all controllers have forgotten: it knows
 // one of the voters under another directory id, and none that this voter knows too. With this quorum's metadata, a broker would give
-// up its partitions. A recovery also replaces the voters, but it continues the log. A static voter knows an entry without a
-// directory id; see knownVoters.
+// up its partitions. A recovery also replaces the voters, but it continues the log. A static voter admits a sender that lists a
+// zero directory id; see knownVoters.
 func (q *Quorum) followsEarlierQuorum(req *protocol.FetchRequest, p *protocol.FetchRequestFetchPartition) bool {
 	if p.FetchOffset == 0 || !q.isVoter() || q.wasRecoveredSince(p.LastFetchedEpoch) {
 		return false
