@@ -66,6 +66,7 @@ func (q *Quorum) handleBeginEpoch(version int16, req *protocol.BeginQuorumEpochR
 		} else if !q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId) {
 			code = kerr.InvalidVoterKey.Code
 		}
+		q.updateLeaderEndpoints(p.LeaderId, p.LeaderEpoch, endpoints)
 	}
 	if q.stopped {
 		return beginEpochError(brokerNotAvailable)

@@ -234,6 +234,9 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 			q.reportSecondLeader(ev.to, p.CurrentLeader.LeaderId)
 			err = errors.New("it is a second leader of this epoch")
 		case ok && !ignoreBody && p.ErrorCode == 0:
+			if leaderSearch != nil { // else this node would go on telling others an address that fails
+				q.updateLeaderEndpoints(p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
+			}
 			if err = q.applyFetchResponse(f, ev.logEnd, p); err == nil {
 				if leaderSearch != nil {
 					f.altAddress = ev.to.address
@@ -245,7 +248,7 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 			}
 		case p.ErrorCode != 0:
 			err = kerr.FromCode(p.ErrorCode)
-			q.updateLeaderEndpoints(f, &p.CurrentLeader, endpoints)
+			q.updateLeaderEndpoints(p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
 		default:
 			err = errors.New("no leader is known")
 		}
@@ -262,14 +265,14 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 	}
 }
 
-// updateLeaderEndpoints adopts the leader's endpoints from another node's error response, if
+// updateLeaderEndpoints adopts the leader's endpoints from a message of the leader or of another node, if
 // fetches from that leader are failing. The endpoints that this node has been using may come from
 // an outdated voter set. (Kafka keeps them until the next election.) The fetch timeout keeps
-// running, because the response did not come from the leader. f is nil if this node is not a
-// follower.
-func (q *Quorum) updateLeaderEndpoints(f *followerState, reported *protocol.FetchResponseLeaderIdAndEpoch, endpoints []Endpoint) {
-	sameLeader := reported.LeaderId == q.election.LeaderID && reported.LeaderEpoch == q.election.Epoch
-	if f != nil && f.failures > 0 && len(endpoints) > 0 && sameLeader {
+// running, because only a successful fetch shows that they work.
+func (q *Quorum) updateLeaderEndpoints(leaderID, epoch int32, endpoints []Endpoint) {
+	f, isFollower := q.state.(*followerState)
+	sameLeader := leaderID == q.election.LeaderID && epoch == q.election.Epoch
+	if isFollower && f.failures > 0 && len(endpoints) > 0 && sameLeader {
 		q.leaderEndpoints = endpoints
 	}
 }
