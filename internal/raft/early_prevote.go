@@ -32,6 +32,7 @@ type earlyRound struct {
 // request timeout.
 func (q *Quorum) fetchFailed(f *followerState, to destination, err error) {
 	f.failures++
+	f.failedAddress = to.address
 	if to.address == f.altAddress {
 		f.altAddress = "" // the alternative address has failed too, so return to the leader's own
 	}

@@ -51,7 +51,8 @@ var excludedFields = map[string]string{
 
 	"followerState.hasFetched": isTiming, "followerState.leaderResigned": isTiming, "followerState.conn": isTiming,
 	"followerState.altAddress": isRouting, "followerState.failures": isInMachine, "discovery.failures": isTiming,
-	"discovery.inFlight": isInMachine, "leaderState.observers": isInMachine, "replicaState.endOffset": isInMachine,
+	"followerState.failedAddress": isRouting,
+	"discovery.inFlight":          isInMachine, "leaderState.observers": isInMachine, "replicaState.endOffset": isInMachine,
 	"snapshotDownload.file":             "a snapshot arrives in one chunk",
 	"resignedState.preferredSuccessors": isTiming,
 	"leaderState.grantingVoters":        isReport, "leaderState.fetchedVoters": isTiming,

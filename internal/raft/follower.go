@@ -25,6 +25,7 @@ type followerState struct {
 	voterUpdateAcked bool              // the leader has accepted this voter's UpdateRaftVoter
 	fetching         bool              // a Fetch or FetchSnapshot to the leader is in flight
 	failures         int               // consecutive failed fetches from the leader
+	failedAddress    string            // of the last of those
 	altAddress       string            // a bootstrap address at which the leader responded when its advertised one failed
 	download         *snapshotDownload // nil unless a snapshot is being fetched
 	conn             leaderConnection  // connection errors since the last successful fetch
@@ -265,14 +266,18 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 	}
 }
 
-// updateLeaderEndpoints adopts the leader's endpoints from a message of the leader or of another node, if
-// fetches from that leader are failing. The endpoints that this node has been using may come from
-// an outdated voter set. (Kafka keeps them until the next election.) The fetch timeout keeps
-// running, because only a successful fetch shows that they work.
+// updateLeaderEndpoints adopts the leader's endpoints from a message of the leader or of another node, if the
+// last fetch has failed at the present ones, which may come from an outdated voter set. (Kafka keeps them until
+// the next election.) So the new endpoints get a try before an outdated peer can replace them. The fetch timeout
+// keeps running.
 func (q *Quorum) updateLeaderEndpoints(leaderID, epoch int32, endpoints []Endpoint) {
 	f, isFollower := q.state.(*followerState)
-	sameLeader := leaderID == q.election.LeaderID && epoch == q.election.Epoch
-	if isFollower && f.failures > 0 && len(endpoints) > 0 && sameLeader {
+	if !isFollower || f.failures == 0 || leaderID != q.election.LeaderID || epoch != q.election.Epoch {
+		return
+	}
+	present, _ := q.pickEndpoint(q.leaderEndpoints)
+	reported, isReported := q.pickEndpoint(endpoints)
+	if isReported && present.Address() == f.failedAddress && reported.Address() != f.failedAddress {
 		q.leaderEndpoints = endpoints
 	}
 }

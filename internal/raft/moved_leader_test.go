@@ -27,3 +27,20 @@ func TestAFollowerLearnsItsLeadersAddressFromTheLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOutdatedPeerDoesNotReplaceAnAddressBeforeItIsTried(t *testing.T) {
+	const dynamicSeed = 1
+	c, run := earlyCluster(t, dynamicSeed, 3, 1)
+	leader, observer := c.leader(), c.peers[3]
+	current := c.endpoint(leader.id)
+	earlier := Endpoint{Name: current.Name, Host: current.Host, Port: current.Port + 1}
+	observer.q.leaderEndpoints = []Endpoint{earlier}
+	observer.q.cfg.Bootstrap = []string{earlier.Address()}
+	run(3*time.Second, nil)
+	for _, reported := range []Endpoint{current, earlier} {
+		observer.q.updateLeaderEndpoints(leader.id, leader.q.election.Epoch, []Endpoint{reported})
+	}
+	if got := observer.q.leaderAddress(); got != current.Address() {
+		t.Errorf("the next fetch goes to %s", got)
+	}
+}
