@@ -322,7 +322,9 @@ func (w *watchedLog) TruncateTo(offset int64) error {
 // TruncateFullyAndStartAt checks I4: a snapshot that replaces a log must end in committed records.
 func (w *watchedLog) TruncateFullyAndStartAt(offset int64) error {
 	w.c.count("log replaced by a snapshot")
-	if offset > w.c.end() || offset < w.hw {
+	// A lost node that starts again finishes the installation of a snapshot from before the loss.
+	comesBack := w.p.q == nil && slices.ContainsFunc(w.c.former, func(e writtenBatch) bool { return e.last+1 == offset })
+	if (offset > w.c.end() && !comesBack) || offset < w.hw {
 		w.c.fail("I4: %s begins anew at offset %d; its high watermark is %d, the quorum's %d", w.p.name, offset, w.hw, w.c.end())
 	}
 	if err := w.Segments.TruncateFullyAndStartAt(offset); err != nil {

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
@@ -63,6 +64,7 @@ func (s *simulation) settle() {
 			if s.strayed(p) {
 				p.q.Resign(p.q.election.Epoch)
 			}
+			s.updateBootstrapServers(p)
 			s.append(p)
 		}
 		if agree = s.run(10*time.Second, all); agree {
@@ -129,6 +131,23 @@ func (s *simulation) strayed(leader *peer) bool {
 		}
 	}
 	return false
+}
+
+// updateBootstrapServers restarts each observer that knows no leader, and whose bootstrap servers lack the address of every voter.
+// As in Kafka, it looks for the leader only there, so an operator has to list the new addresses.
+func (s *simulation) updateBootstrapServers(leader *peer) {
+	for _, p := range s.living {
+		if p.q == nil || p.q.election.LeaderID != NoNode || leader.q.Voters().Contains(p.cfg.key()) {
+			continue
+		}
+		isListed := func(o *peer) bool {
+			return leader.q.Voters().Contains(o.cfg.key()) && slices.Contains(p.q.cfg.Bootstrap, o.cfg.Listeners[0].Address())
+		}
+		if !slices.ContainsFunc(s.peers, isListed) {
+			s.world.Count("bootstrap servers updated")
+			p.restart()
+		}
+	}
 }
 
 // returnOne isolates one voter and reconnects it. The healthy leader must stay (KIP-996).
