@@ -9,21 +9,25 @@ import (
 // A node can get its leader's earlier address from a peer with an outdated voter set.
 func TestAFollowerLearnsItsLeadersAddressFromTheLeader(t *testing.T) {
 	const dynamicSeed = 1
-	for _, isVoter := range []bool{true, false} {
+	for _, test := range []struct{ isVoter, isSilent bool }{{true, false}, {true, true}, {false, false}, {false, true}} {
 		c, run := earlyCluster(t, dynamicSeed, 3, 1)
 		leader := c.leader()
-		follower := c.peers[slices.IndexFunc(c.peers, func(p *peer) bool { return p != leader && p.voter == isVoter })]
+		follower := c.peers[slices.IndexFunc(c.peers, func(p *peer) bool { return p != leader && p.voter == test.isVoter })]
 		current := c.endpoint(leader.id)
-		earlier := Endpoint{Name: current.Name, Host: current.Host, Port: current.Port + 1}
+		earlier := Endpoint{Name: current.Name, Host: "earlier", Port: current.Port}
+		c.world.NewNode(earlier.Host)
+		if test.isSilent {
+			c.world.Cut(follower.name, earlier.Host)
+		}
 		follower.q.leaderEndpoints = []Endpoint{earlier}
 		follower.q.cfg.Bootstrap = []string{current.Address()} // an observer gets no BeginQuorumEpoch
-		if isVoter {
+		if test.isVoter {
 			follower.q.cfg.Bootstrap = []string{earlier.Address()}
 		}
 		run(10*time.Second, nil)
 		told, _ := follower.q.leaderEndpoint()
 		if f, ok := follower.q.state.(*followerState); !ok || f.failures > 0 || told != current || c.leader() != leader {
-			t.Errorf("%s is %s, and tells others that the leader is at %s", follower.name, stateOf(follower.q), told.Address())
+			t.Errorf("%+v: %s is %s, and tells others that the leader is at %s", test, follower.name, stateOf(follower.q), told.Address())
 		}
 	}
 }

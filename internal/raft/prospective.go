@@ -48,6 +48,7 @@ func (q *Quorum) afterLostPreVote(s *prospectiveState) {
 	}
 	if f, ok := q.state.(*followerState); ok {
 		f.failures = 1 // the search goes on only while fetches from the leader count as failing
+		f.failedAddress = q.leaderAddress()
 		q.discover(&f.discovery)
 	}
 }

@@ -43,8 +43,9 @@ type checker struct {
 	known map[ReplicaKey]int64 // the highest high watermark of each replica
 	// former is what was committed when the majority was lost, and kept is how much of that
 	// survived, or -1 before such a loss. Only lost voters have logs that start above kept.
-	former []writtenBatch
-	kept   int64
+	former    []writtenBatch
+	kept      int64
+	survivors []*peer // of that loss
 }
 
 type batchKey struct {
@@ -176,6 +177,7 @@ func (c *checker) recovered(w *watchedLog, survivors []*peer) {
 	}
 	c.former, c.committed = c.committed, slices.Clone(c.committed[:n])
 	c.kept = c.end()
+	c.survivors = slices.Clone(survivors)
 	for _, p := range survivors {
 		if known := c.known[p.cfg.key()]; known > c.end() {
 			c.fail("I2: %s goes on with what was committed up to offset %d, but %s knew of %d", w.p.name, c.end(), p.name, known)
@@ -323,7 +325,8 @@ func (w *watchedLog) TruncateTo(offset int64) error {
 func (w *watchedLog) TruncateFullyAndStartAt(offset int64) error {
 	w.c.count("log replaced by a snapshot")
 	// A lost node that starts again finishes the installation of a snapshot from before the loss.
-	comesBack := w.p.q == nil && slices.ContainsFunc(w.c.former, func(e writtenBatch) bool { return e.last+1 == offset })
+	isLostAndStarts := w.p.q == nil && !slices.Contains(w.c.survivors, w.p)
+	comesBack := isLostAndStarts && slices.ContainsFunc(w.c.former, func(e writtenBatch) bool { return e.last+1 == offset })
 	if (offset > w.c.end() && !comesBack) || offset < w.hw {
 		w.c.fail("I4: %s begins anew at offset %d; its high watermark is %d, the quorum's %d", w.p.name, offset, w.hw, w.c.end())
 	}
